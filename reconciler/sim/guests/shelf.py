@@ -7,13 +7,14 @@ the host has its own directory and the others are thrown away.
 from __future__ import annotations
 
 import shutil
+from math import inf
 from pathlib import Path
 from typing import Protocol
 from urllib.parse import quote
 
 from reconciler.resources.errors import ControllerUnavailable, InvalidInput
 from reconciler.resources.records import dump, load
-from reconciler.sim.guests.guests import Guest
+from reconciler.sim.guests.guests import Guest, next_change, settle
 
 
 class Shelf(Protocol):
@@ -30,12 +31,23 @@ class MemoryShelf:
     def __init__(self) -> None:
         self._guests: dict[str, Guest] = {}
         self._changed: set[str] = set()
+        self._settled: tuple[Guest, ...] = ()
+        self._settled_until = -inf
 
     def load(self) -> tuple[Guest, ...]:
         return tuple(self._guests.values())
 
     def save(self, guest: Guest) -> None:
         self._guests[guest.name] = guest
+        self._settled_until = -inf
+
+    def settled(self, now: float) -> tuple[Guest, ...]:
+        """As they are by `now`, which never goes back. Worked out at changes: audits ask at every event."""
+        if now >= self._settled_until:
+            self._settled = tuple(settle(guest, now) for guest in self.load())
+            due = (at for at in map(next_change, self._settled) if at is not None)
+            self._settled_until = min(due, default=inf)
+        return self._settled
 
     def change(self, guest: Guest) -> None:
         """Something besides the hypervisor's own calls has happened to the guest."""

@@ -16,7 +16,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from reconciler.loops.manifests.reader import digest
 from reconciler.planning.manifests.placing_files import keeps_conflict
@@ -61,6 +61,9 @@ class Invariants:
         self._images: dict[str, str] = {}
         self._shut_out: set[str] = set()
         self._zombies: set[str] = set()
+        self._runs: list[tuple[str, Guest]] = []
+        self._given: object = None
+        """What `_runs` follows from; few events change it."""
         self._lines = 0
         cluster.world.storage.cluster.judges.append(self._judge)
         cluster.world.always(self.check)
@@ -112,20 +115,23 @@ class Invariants:
                 self._broken.append(f"{holder} and {name} are both master with epoch {epoch}")
 
     def _one_running_copy(self, fenced: set[str]) -> None:
-        runs: dict[str, str] = {}
-        running = list(self._running(fenced))
-        for name, guest in running:
-            other = runs.setdefault(guest.name, name)
-            if other != name:
-                self._broken.append(f"vm {guest.name} runs on {other} and on {name}")
+        hosts = {name: self._cluster.guests(name) for name in self._cluster.hosts}
+        given = (hosts, fenced, len(self._zombies))
+        if given != self._given:
+            self._given, self._runs = given, list(self._running(hosts, fenced))
+            first: dict[str, str] = {}
+            for name, guest in self._runs:
+                other = first.setdefault(guest.name, name)
+                if other != name:
+                    self._broken.append(f"vm {guest.name} runs on {other} and on {name}")
         if self._cluster.files.files:
-            self._broken.extend(file_trouble(self._cluster.files, running))
+            self._broken.extend(file_trouble(self._cluster.files, self._runs))
 
-    def _running(self, fenced: set[str]) -> Iterator[tuple[str, Guest]]:
+    def _running(self, hosts: Mapping[str, Sequence[Guest]], fenced: set[str]) -> Iterator[tuple[str, Guest]]:
         """By host, the guests that may write; not the zombies that storage has shut out, which may spin their
         processors."""
-        for name in self._cluster.hosts:
-            for guest in self._cluster.guests(name):
+        for name, guests in hosts.items():
+            for guest in guests:
                 if guest.life is not Life.ALIVE or guest.pause is not PauseReason.NONE:
                     continue
                 shut_out = name in fenced or guest.incarnation in self._zombies

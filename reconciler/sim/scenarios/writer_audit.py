@@ -11,14 +11,17 @@ and at most one running guest to a file; none to one on which others are built, 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
 from types import MappingProxyType
 
 from reconciler.resources import keys
+from reconciler.resources.images import RbdName
 from reconciler.resources.records import Claim, load
 from reconciler.sim.disks import SimFiles
 from reconciler.sim.guests.guests import Guest
-from reconciler.sim.site.ceph import Arrival, Qemu, SiteCeph
+from reconciler.sim.site.ceph import Arrival, SiteCeph
 
 
 def file_trouble(files: SimFiles, running: Iterable[tuple[str, Guest]]) -> Iterator[str]:
@@ -48,20 +51,22 @@ class WriterAudit:
         self.writes = 0
         self._site = site
         self._nodes = nodes
+        self._opened: list[tuple[RbdName, ...]] = []
+        self._shared: list[RbdName] = []
+        """Those of `_opened` that are open more than once."""
         site.arrived.append(self._arrived)
 
     def look(self) -> None:
         """After every event: who may write to which image."""
-        by_image: dict[str, list[Qemu]] = {}
-        for qemu in self._site.qemus:
-            for name in qemu.images:
-                by_image.setdefault(name.spec, []).append(qemu)
-        for image, qemus in by_image.items():
-            if len(qemus) < 2:
-                continue
+        opened = [qemu.images for qemu in self._site.qemus]
+        if opened != self._opened:
+            counts = Counter(name for names in opened for name in names)
+            self._opened, self._shared = opened, [name for name, count in counts.items() if count > 1]
+        for image in self._shared:
+            qemus = [qemu for qemu in self._site.qemus for name in qemu.images if name == image]
             able = [f"{qemu.client} on {qemu.host}" for qemu in qemus if self._site.can_write(qemu)]
             if len(able) > 1:
-                self.broken.append(f"{image} may be written by {' and by '.join(able)}")
+                self.broken.append(f"{image.spec} may be written by {' and by '.join(able)}")
 
     def _arrived(self, arrival: Arrival) -> None:
         self.writes += 1
@@ -87,4 +92,9 @@ class WriterAudit:
     def _claim(self, vm: str) -> Claim:
         key = keys.claim(vm)
         found = self._site.world.storage.cluster.get([key]).get(key)
-        return load(Claim, found.value) if found is not None else Claim()
+        return _read(found.value) if found is not None else Claim()
+
+
+@lru_cache
+def _read(claim: bytes) -> Claim:
+    return load(Claim, claim)

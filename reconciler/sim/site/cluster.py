@@ -61,8 +61,7 @@ from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.backup_runner import SimBackups
 from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.disks import SimDisks, SimFiles
-from reconciler.sim.guests.guests import Faults, Guest, settle
-from reconciler.sim.guests.guests import Life as GuestLife
+from reconciler.sim.guests.guests import Faults, Guest
 from reconciler.sim.guests.hypervisor import DummyHypervisor
 from reconciler.sim.guests.shelf import MemoryShelf
 from reconciler.sim.guests.wire import GuestWire
@@ -162,7 +161,6 @@ class SimCluster:
         self.hosts: dict[str, Host] = {}
         self.nodes: dict[str, str] = {}
         """By each name that a host has had, which one it is."""
-        self._ended: dict[int, tuple[Guest, Guest]] = {}
         self.watchers: list[Callable[[str, str, bytes | None], None]] = []
         """Told of each `save`, before it happens."""
         self._parse = parse
@@ -224,23 +222,7 @@ class SimCluster:
         """The guests on a host as they are now, whether or not a daemon runs."""
         node = self.world.node(name)
         shelf = node.memory.get("guests")
-        if not node.on or not isinstance(shelf, MemoryShelf):
-            return ()
-        found = shelf.load()
-        if not found:
-            return ()
-        now = node.monotonic
-        return tuple(self._settled(guest, now) for guest in found)
-
-    def _settled(self, guest: Guest, now: float) -> Guest:
-        """As it is by now; how one has ended is worked out once, for the audits ask after every event."""
-        known = self._ended.get(id(guest))
-        if known is not None and known[0] is guest:
-            return known[1]
-        after = settle(guest, now)
-        if after is not guest and after.life is GuestLife.ENDED:
-            self._ended[id(guest)] = (guest, after)
-        return after
+        return shelf.settled(node.monotonic) if node.on and isinstance(shelf, MemoryShelf) else ()
 
     def loops(self, name: str) -> Loops | None:
         """The running daemon's loops; None while none runs or it has not got that far."""
