@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from math import inf
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -107,6 +108,9 @@ class SiteCeph:
         self.fenced = 0
         self.barred: set[str] = set()
         """The hosts that `bars` names, as of the last event."""
+        self._given: object = None
+        """What that follows from, until the next entry expires."""
+        self._expires = inf
         world.schedule.call_later(TICK, self._tick)
 
     def reaches(self, host: str) -> bool:
@@ -215,6 +219,11 @@ class SiteCeph:
 
     def _bar(self) -> None:
         """A fenced host's daemon does not reach the store either. Counts how often a host is fenced."""
+        given = (self.blocklist.entries, self.world.nodes)
+        if given == self._given and self.blocklist.now() < self._expires:
+            return
+        self._given = (dict(self.blocklist.entries), self.world.nodes)
+        self._expires = min(filter(None, map(self.blocklist.until, self.blocklist.entries)), default=inf)
         barred = {node.name for node in self.world.nodes if self.bars(node.name)}
         for node in self.world.nodes:
             self.world.storage.bar(node.name, barred=node.name in barred)
