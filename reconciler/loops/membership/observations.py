@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -31,6 +31,7 @@ class _Observed:
     heard_at: float | None = None
     heartbeat: Heartbeat | None = None
     lease: NodeLease | None = None
+    lease_text: bytes | None = None
     lease_changed_at: float | None = None
     eligible_since: float | None = None
     falls: deque[float] = field(default_factory=deque)
@@ -46,19 +47,16 @@ class Observations:
         self.leases_read_at: float | None = None
         """When the last successful look at the leases began."""
         self._timers = timers
-        self._observed: dict[str, _Observed] = {}
+        self._observed: dict[str, _Observed] = defaultdict(_Observed)
         self._ticked_at: float | None = None
         self._ran_since: float | None = None
         self._read_first_at: float | None = None
 
     def hear(self, name: str, heartbeat: Heartbeat, now: float) -> bool:
         """Take a heartbeat; whether the node changed its mind about mastership."""
-        observed = self._observed.setdefault(name, _Observed())
+        observed = self._observed[name]
         before = observed.heartbeat
-        if before is not None and (heartbeat.session, heartbeat.sequence) <= (
-            before.session,
-            before.sequence,
-        ):
+        if before is not None and _number(heartbeat) <= _number(before):
             return False
         if observed.unanswered and before is not None and before.boot_id == heartbeat.boot_id:
             observed.outages.append((now, observed.unanswered))
@@ -113,6 +111,11 @@ class Observations:
         changed = observed.lease_changed_at if observed is not None else None
         return changed if changed is not None else self._read_first_at
 
+    def heard(self, name: str, now: float) -> float | None:
+        """Seconds since a node's last heartbeat arrived; None: none has."""
+        at = self._observed[name].heard_at
+        return None if at is None else max(0.0, now - at)
+
     def sight(
         self,
         name: str,
@@ -124,8 +127,7 @@ class Observations:
     ) -> Sight:
         """A member as it is seen now; `refused`, `connected`: seconds for which its link has been so;
         `unanswered`: for which its host has answered nothing."""
-        observed = self._observed.setdefault(name, _Observed())
-        heard = None if observed.heard_at is None else max(0.0, now - observed.heard_at)
+        observed, heard = self._observed[name], self.heard(name, now)
         if heard is not None and heard > self._timers.mesh_silent:
             _fall(observed, now)
         while observed.falls and now - observed.falls[0] > FALLS_COUNT_FOR:
@@ -157,12 +159,15 @@ class Observations:
         return self.leases_read_at - (changed if changed is not None else self._read_first_at)
 
     def _read(self, name: str, value: bytes, began: float) -> None:
+        observed = self._observed[name]
+        if value == observed.lease_text:
+            return
+        observed.lease_text = value
         try:
             lease = decode(NodeLease, json.loads(value))
         except (InvalidInput, ValueError) as error:
             log.warning("lease: that of %s cannot be read: %s", name, error)
             return
-        observed = self._observed.setdefault(name, _Observed())
         before = observed.lease
         # After an older store was put back, a new machine of the name begins below the last one's numbers.
         anew = before is None or before.boot_id != lease.boot_id

@@ -148,8 +148,8 @@ class Membership:
 
     def is_urgent(self) -> bool:
         """Whether the store has to say soon who lives: a node has just fallen silent, or so has this one."""
-        timers = self._context.timers
-        ages = (sight.heard for sight in self.others() if sight.heard is not None)
+        timers, now = self._context.timers, self._context.clock.monotonic()
+        ages = (self._observations.heard(name, now) or 0.0 for name in self.members())
         return any(2 * timers.mesh_heartbeat < age < 2 * timers.lease_silent for age in ages)
 
     async def run_heart(self) -> None:
