@@ -61,11 +61,13 @@ class FactReader:
         self._given = given
         self._work: tuple[int, Mapping[str, Claim]] = (-1, {})
 
-    def nodes(self) -> tuple[str, ...]:
-        """Every node that there is something to decide about: all members, and all that are being fenced."""
-        views = self._given.views
-        records = {item.key.removeprefix(keys.FENCES) for item in views.cache.prefix(keys.FENCES)}
-        return tuple(sorted({*self._given.membership.members(), *records}))
+    def nodes(self) -> set[str]:
+        """Every node that there is something to decide about: those that are being fenced, and those that are
+        missed on a channel. The facts of each cost a look at all nodes and all VMs."""
+        given = self._given
+        records = {item.key.removeprefix(keys.FENCES) for item in given.views.cache.prefix(keys.FENCES)}
+        others = given.membership.others()
+        return records | {s.name for s in others if not (heard(s, given.timers) and renews(s, given.timers))}
 
     def facts(self, node: str, resting: frozenset[str]) -> FenceFacts | None:
         """Those of one node; None when its fencing's record cannot be read: then nothing is done."""

@@ -145,7 +145,7 @@ class Fencing:
         raise ConflictError(f"there is no fencer {id} any more")
 
     def _look(self) -> None:
-        for node in self._reader.nodes():
+        for node in sorted(self._reader.nodes() | self._told.keys()):
             task = self._driven.get(node)
             if task is not None and not task.done():
                 continue
