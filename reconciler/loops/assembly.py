@@ -336,6 +336,7 @@ def _rejoin(
             writer=writer,
             bearing=membership.bearing,
             empty=agent.empty,
+            left=lambda: agent.left,
             begin_anew=ports.begin_anew,
             shut_out=ports.shut_out,
             ending=lambda: hold.ending,

@@ -29,13 +29,16 @@ log = logging.getLogger(__name__)
 LOOK = 0.5
 REST = 2.0
 """Seconds between looks when nothing has changed: a store that shuts this host out says nothing."""
+ENDED_WITHIN = 30.0
+"""Seconds after which a guest that is left will not be ended without a person."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RejoinContext:
     """`empty()`: nothing of the cluster runs here, for certain. `begin_anew()`: end this run of the daemon
     and begin the next one; guests are not touched. `shut_out()`: the storage lets this host in no more.
-    `ending()`: this node ends its guests, because it alone has lost the store."""
+    `ending()`: this node ends its guests, because it alone has lost the store. `left()`: the guests that
+    `empty` has found."""
 
     node: str
     session: int
@@ -49,6 +52,7 @@ class RejoinContext:
     begin_anew: Callable[[], None]
     shut_out: Callable[[], bool] = lambda: False
     ending: Callable[[], bool] = lambda: False
+    left: Callable[[], tuple[str, ...]] = tuple
 
 
 class Rejoin:
@@ -57,6 +61,7 @@ class Rejoin:
     def __init__(self, context: RejoinContext) -> None:
         self._context = context
         self._changed = asyncio.Event()
+        self._left_since: float | None = None
 
     @property
     def lost(self) -> bool:
@@ -102,10 +107,13 @@ class Rejoin:
         await self._answer()
         if not self._concerned():
             context.bearing.empty = False
+            self._tell_of(())
             return False
         another = not self.lost and self._was_another()
         empty = not another and await context.empty()
         context.bearing.empty = empty and self._concerned()
+        fenced = self.fenced or context.shut_out()
+        self._tell_of(context.left() if fenced and not another else ())
         if not context.bearing.empty and not another:
             return True
         if self.lost:
@@ -119,6 +127,19 @@ class Rejoin:
         except StoreError as error:
             log.info("return: %s", error)
         return True
+
+    def _tell_of(self, left: tuple[str, ...]) -> None:
+        """A guest without a record is never ended (SAFETY rule 9), and keeps its host out. That goes out with
+        the heartbeats: the store takes nothing from here."""
+        context, now = self._context, self._context.clock.monotonic()
+        if not left or self._left_since is None:
+            self._left_since, context.bearing.obstacle = now if left else None, ""
+        elif now - self._left_since >= ENDED_WITHIN:
+            cure = "; ".join(f"virsh destroy {name}" for name in left)
+            words = f"it is fenced, and comes back when its guests are ended: `{cure}` on {context.node}"
+            if words != context.bearing.obstacle:
+                log.warning("node %s: %s", context.node, words)
+            context.bearing.obstacle = words
 
     async def _answer(self) -> None:
         """Tell another machine that wants this node's name that it is taken: see

@@ -104,6 +104,8 @@ class Agent:
         self._looked: dict[str, tuple[object, ...]] = {}
         self.turns = Turns(self._queue.add)
         self.foreign: tuple[ForeignDomain, ...] = ()
+        self.left: tuple[str, ...] = ()
+        """The guests that `empty` found at its last look."""
         self.controller_errors: dict[str, str] = {}
 
     @property
@@ -177,10 +179,12 @@ class Agent:
         context = self._context
         timeout = context.deadlines.observe
         try:
+            self.left = ()
             for controller in context.controllers.values():
                 domains = await controller.lifecycle.inventory(timeout=timeout)
-                if any(domain.cluster_uid == context.cluster_uid for domain in domains):
-                    return False
+                self.left += tuple(d.name for d in domains if d.cluster_uid == context.cluster_uid)
+            if self.left:
+                return False
             for name in self._known():
                 claim = context.views.claim(name)
                 controller_name = context.host_of(name, context.views.vm(name), self._inventory)

@@ -72,8 +72,8 @@ class MembershipContext:
 
 @dataclass(slots=True)
 class Bearing:
-    """What the elector, and of `empty` the return, says of this node; it goes out with every heartbeat and
-    lease."""
+    """What the elector, and of `empty` and `obstacle` the return, says of this node; it goes out with every
+    heartbeat and lease."""
 
     eligible: bool = False
     reason: str = ""
@@ -81,6 +81,7 @@ class Bearing:
     mastering: int | None = None
     successor: str | None = None
     empty: bool = False
+    obstacle: str = ""
 
 
 class Membership:
@@ -332,7 +333,9 @@ class Membership:
 
     def _own_heartbeat(self) -> Heartbeat:
         context = self._context
-        epoch = context.views.epoch()
+        epoch, health = context.views.epoch(), context.health()
+        if self.bearing.obstacle:
+            health = replace(health, problems=(*health.problems, self.bearing.obstacle))
         return Heartbeat(
             node=context.node,
             session=context.session,
@@ -349,7 +352,7 @@ class Membership:
             empty=self.bearing.empty,
             pauses_after=context.timers.cut_off,
             power=context.power(),
-            health=context.health(),
+            health=health,
         )
 
     def _own_machine(self) -> str:

@@ -189,7 +189,8 @@ def _judged(me: str, sight: Sight, timers: Timers) -> Judgement:
     if on_mesh and in_store:
         return Judgement(standing=Standing.READY, reason=problems)
     if on_mesh:
-        return Judgement(standing=Standing.DEGRADED, reason=_store_silence(sight))
+        reason = "; ".join(filter(None, (_store_silence(sight), problems)))
+        return Judgement(standing=Standing.DEGRADED, reason=reason)
     if sight.lease is not None and sight.lease.stopped:
         return Judgement(standing=Standing.STOPPED, reason="its daemon was stopped; its guests run on")
     if sight.refused is not None:

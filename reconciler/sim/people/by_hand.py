@@ -68,10 +68,11 @@ def resume(cluster: SimCluster, name: str) -> None:
         _put(cluster, host, replace(guest, pause=PauseReason.NONE))
 
 
-def destroy(cluster: SimCluster, name: str) -> None:
-    """`virsh destroy` on every host that has the guest."""
+def destroy(cluster: SimCluster, name: str, on: str = "") -> None:
+    """`virsh destroy` on that host, or on every one that has the guest."""
     for host, guest in _alive(cluster, name):
-        _put(cluster, host, end(guest, ExitReason.DESTROYED))
+        if on in ("", host):
+            _put(cluster, host, end(guest, ExitReason.DESTROYED))
 
 
 def _alive(cluster: SimCluster, name: str) -> list[tuple[str, Guest]]:

@@ -6,8 +6,13 @@ on meanwhile.
 
 from __future__ import annotations
 
+import re
 from random import Random
 
+from reconciler.resources import keys
+from reconciler.resources.records import Claim, load
+from reconciler.sim.people import by_hand
+from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.invariants import Invariants
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.store import Backup
@@ -74,8 +79,21 @@ class Storekeepers:
         world.schedule.call_later(LOOK, self._accept)
         for name, host in self._cluster.hosts.items():
             node = world.node(name)
+            self._end_unrecorded(name)
             if node.running and not node.paused and host.seen is not None and host.seen.doubted:
                 world.say(f"{name} is started again with --accept-store")
                 node.kill()
                 host.accepts = True
                 node.start()
+
+    def _end_unrecorded(self, host: str) -> None:
+        """As a fenced node asks them to. What the store has as its own it has to end by itself."""
+        loops = self._cluster.loops(host)
+        if loops is None or not self.put_back:
+            return
+        for name in re.findall(r"virsh destroy ([\w.-]+)", loops.membership.bearing.obstacle):
+            claim = load(Claim, stored(self._cluster, keys.claim(name)) or b"{}")
+            uids = {guest.uid for guest in self._cluster.guests(host) if guest.name == name}
+            if claim.node != loops.name or claim.uid not in uids:
+                self._cluster.world.say(f"virsh destroy {name} on {host}")
+                by_hand.destroy(self._cluster, name, host)

@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from reconciler.loops.guests.intents import Intents
+from reconciler.loops.reports.cluster import view_of
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason, PauseReason
@@ -194,6 +195,31 @@ def test_a_vm_is_taken_over_with_the_disks_that_it_has_open_whatever_its_manifes
     claim = load(Claim, lab.record(keys.claim("web")))
     assert (claim.node, lab.runs("web")) == (home, runs)
     assert set(held) <= set(claim.disks)
+
+
+def test_a_fenced_node_names_the_guest_without_a_record_that_keeps_it_out(world: World) -> None:
+    lab = Lab(world, *NODES, where="ceph")
+    lab.save("nodes", "---\n".join(MAINTENANCE.format(name, "true") for name in ("r1", "r2")))
+    lab.save("web", vm("web", "ceph"))
+    lab.until_recorded("web")
+    backup = world.storage.cluster.backup()
+    lab.save("later", vm("later", "ceph"))
+    lab.until_recorded("later")
+    lab.save("later", "a mistake: [")  # so nothing tells the older store of this VM
+    world.run_for(10.0)
+    lab.stop_all()
+    world.storage.put_back(backup)
+    lab.accept(*NODES)
+    world.run_for(20.0)
+    world.node("r3").pause()
+    world.run_until(lambda: lab.cluster.site.bars("r3"), 30.0, "r3 is fenced")
+    world.node("r3").resume()
+    world.run_for(45.0)
+    assert list(lab.copies("later")) == ["r3"]
+    assert "`virsh destroy later` on r3" in view_of(lab.cluster.loops("r1")).nodes[2].reason
+    by_hand.destroy(lab.cluster, "later")
+    lab.until_recorded("web")
+    world.run_until(lambda: not view_of(lab.cluster.loops("r1")).nodes[2].reason, 10.0, "all is well")
 
 
 def test_a_file_to_which_a_guest_without_a_record_writes_is_nobody_elses(world: World) -> None:
