@@ -141,10 +141,10 @@ if [ -n "$missing" ]; then
   run "packages:$missing" apt install --no-install-recommends $missing
 fi
 
-# Of Prometheus only the program that checks rules: the package would start a server.
+# Of Prometheus only the program that checks rules: where that has no package of its own, a server would be started.
 promtool() {
-  (cd build && apt-get -q download prometheus && dpkg-deb -x prometheus_*.deb prometheus) &&
-    mv build/prometheus/usr/bin/promtool build/ && rm -r build/prometheus build/prometheus_*.deb
+  (cd build && { apt-get -q download promtool || apt-get -q download prometheus; } && dpkg-deb -x prom*.deb prometheus) &&
+    mv build/prometheus/usr/bin/promtool build/ && rm -r build/prometheus build/prom*.deb
 }
 case $uses in *tests) [ -x build/promtool ] || ! command -v dpkg-deb >/dev/null || run "promtool" promtool ;; esac
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import xml.etree.ElementTree as ET
 
-from reconciler.domainxml.elements import add, child
+from reconciler.domainxml.elements import add, child, children
 from reconciler.resources.devices import USB
 
 _TAGS = ("hostdev", "interface", "disk")
@@ -17,7 +17,7 @@ _TAGS = ("hostdev", "interface", "disk")
 def host_addresses(root: ET.Element, *, lasting: bool = False) -> tuple[str, ...]:
     """Of all that the domain names, sorted, as a PciDevice has them. `lasting`: without the interfaces that
     leave it for a live migration."""
-    devices = [each for each in child(root, "devices") or () if each.tag in _TAGS]
+    devices = [each for tag in _TAGS for each in children(child(root, "devices"), tag)]
     kept = (each for each in devices if not (lasting and _is_transient(each)))
     places = (child(each, "source", "address") for each in kept)
     return tuple(sorted({found for place in places if place is not None and (found := _address(place))}))

@@ -26,7 +26,7 @@ def test_an_image_has_all_that_the_guest_needs(guest_image: Any, tmp_path: Path)
     for path in ("init", "bin/busybox", "sbin/shutdown", "etc/udhcpc", "usr/sbin/qemu-ga", "modules/order"):
         assert (tmp_path / path).is_file(), path
     order = (tmp_path / "modules/order").read_text().split()
-    assert order.index("virtio_pci.ko") < order.index("virtio_blk.ko") < order.index("virtio_console.ko")
+    assert order.index("failover.ko") < order.index("net_failover.ko") < order.index("virtio_net.ko")
     assert {f"modules/{name}" for name in order} <= {
         f"modules/{p.name}" for p in (tmp_path / "modules").iterdir()
     }

@@ -393,5 +393,7 @@ class RbdBackend:
             return await self._workers.call(work, timeout=timeout)
         except TimeoutError as error:
             raise PoolUnavailable(
-                f"{self._images.where} did not answer within {timeout:g} s", cure="look at `ceph status`"
+                f"{self._images.where} did not answer within {timeout:g} s",
+                cure=f"look at `ceph status`, and at `ceph auth get client.{self._spec.user}`: without any "
+                "osd caps it gets no answer",
             ) from error

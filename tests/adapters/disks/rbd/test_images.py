@@ -118,6 +118,7 @@ async def test_an_entry_that_ends_soon_does_not_count(backend: RbdBackend, pool:
         ceph.command("osd", "blocklist", "rm", found.client)
 
 
+@pytest.mark.filterwarnings("ignore:.*utcfromtimestamp")  # in trash_list of Ceph 18
 async def test_what_is_put_aside_can_be_brought_back(backend: RbdBackend, context: Any) -> None:
     made = await make(backend, "a")
     await backend.trash("a", timeout=SECONDS)
@@ -192,7 +193,8 @@ async def test_missing_rights_are_told_as_such(
     ceph: Any, clusters: Clusters, pool: RbdPool, tmp_path: Path
 ) -> None:
     keyring = f"{ceph.dir}/ceph.client.poor.keyring"
-    ceph.command("auth", "get-or-create", "client.poor", "mon", "allow r", "-o", keyring)
+    caps = ("mon", "allow r", "osd", "profile rbd pool=other")  # without any, Ceph 18's OSDs do not answer
+    ceph.command("auth", "get-or-create", "client.poor", *caps, "-o", keyring)
     poor = RbdPool(pool=pool.pool, namespace=pool.namespace, conf=pool.conf, user="poor")
     backend = RbdBackend(poor, clusters=clusters, cluster_uid="c1", state=tmp_path)
     try:
