@@ -32,9 +32,9 @@ class UefiFirmware:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostProfile:
-    """The node. `machine_types`: alias -> canonical name ('q35' -> 'pc-q35-7.2'); canonical names need not
-    be listed. `emulator`: absolute path, empty to let libvirt choose. `uefi`, `secure_uefi` (with Secure Boot
-    and its keys): what is installed, the best first.
+    """The node. `machine_types`: alias -> canonical name ('q35' -> 'pc-q35-7.2'); canonical names stand
+    for themselves, all or none. `emulator`: absolute path, empty to let libvirt choose. `uefi`, `secure_uefi`
+    (with Secure Boot and its keys): what is installed, the best first.
     `processor`: the <cpu> of the most that a guest gets with KVM, empty without.
     """
 

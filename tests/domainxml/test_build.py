@@ -109,6 +109,18 @@ class TestMachine:
     def test_a_version_in_the_manifest_is_the_users_own_pin(self, define: Define) -> None:
         assert define(machine="pc-q35-5.2", machine_pin="pc-q35-6.1").machine == "pc-q35-5.2"
 
+    @pytest.mark.parametrize(
+        ("pinned", "gets"),
+        [("10.0", "7.2"), ("2.4", "2.9"), ("2.12", "2.12"), ("4.0.1", "2.12"), ("noble", "7.2")],
+    )
+    def test_a_host_of_another_age_runs_it_on_the_nearest_version_that_it_has(
+        self, define: Define, host: HostProfile, pinned: str, gets: str
+    ) -> None:
+        names = ("pc-q35-2.12", "pc-q35-2.9", "pc-q35-7.2", "pc-i440fx-2.4")
+        on = replace(host, machine_types={**host.machine_types, **{name: name for name in names}})
+        assert define(on=on, machine_pin=f"pc-q35-{pinned}").machine == f"pc-q35-{gets}"
+        assert define(on=on, machine="pc-q35-10.0", machine_pin=f"pc-q35-{pinned}").machine == "pc-q35-10.0"
+
     def test_a_pin_is_kept_when_the_host_tells_no_machine_types(
         self, define: Define, host: HostProfile
     ) -> None:

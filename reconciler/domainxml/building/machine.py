@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import xml.etree.ElementTree as ET
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from reconciler.domainxml.building.sources import put_nvram
 from reconciler.domainxml.draft import Draft
@@ -94,7 +94,24 @@ def _canonical(asked: str, *, pinned: str, types: Mapping[str, str]) -> str:
     pinned at the first start, as long as that is of the same family."""
     found = types.get(asked, asked)
     alias = found != asked or asked == _family(asked)
-    return pinned if pinned and alias and _family(pinned) == _family(found) else found
+    if not (pinned and alias and _family(pinned) == _family(found)):
+        return found
+    return pinned if pinned in types or found not in types else _nearest(pinned, types) or found
+
+
+def _nearest(machine: str, types: Iterable[str]) -> str:
+    """For a version that this QEMU does not have yet, or has dropped: the next older one, or else the oldest.
+    Empty for a distribution's own name, such as 'pc-q35-noble'."""
+    wanted = _version(machine)
+    there = sorted((t for t in types if _version(t) and _family(t) == _family(machine)), key=_version)
+    if not wanted or not there:
+        return ""
+    return next((each for each in reversed(there) if _version(each) <= wanted), there[0])
+
+
+def _version(machine: str) -> tuple[int, ...]:
+    found = re.search(r"-(\d+(?:\.\d+)+)$", machine)
+    return tuple(map(int, found[1].split("."))) if found else ()
 
 
 def _family(machine: str) -> str:

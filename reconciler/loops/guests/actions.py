@@ -324,7 +324,10 @@ class Actions:
             puts[keys.pin(job.name)] = dump(pin)
         unheld = {keys.disk(image): 0 for image in also}
         puts |= disk_claims(self._context, job, also)
+        before = self._context.views.record(keys.pin(job.name), Pin)
         await commit_claim(self._context, job, running, compares=unheld, puts=puts)
+        if fresh and before is not None and before.uid == claim.uid and before.machine != domain.machine:
+            self._event(job, "MachineChanged", f"its machine is {domain.machine} instead of {before.machine}")
         job.state.memory = replace(job.state.memory, committed=domain.incarnation)
 
     async def _renamed(self, job: Job, claim: Claim) -> tuple[str, ...]:
