@@ -53,6 +53,11 @@ def plain(mark: Ownership) -> str:
     return ET.tostring(ET.Element("domain", attributes), encoding="unicode")
 
 
+def from_plain(text: str) -> Ownership | None:
+    """Like `ownership`, from the mark alone, as libvirt's getMetadata gives it."""
+    return _read(ET.fromstring(text))
+
+
 def put(root: ET.Element, mark: Ownership) -> None:
     """Replace any mark in the tree by this one; other metadata stays."""
     clear(root)

@@ -17,6 +17,7 @@ from typing import Any
 import libvirt
 import pytest
 
+from reconciler.adapters.libvirt.connection.failures import refused
 from reconciler.domainxml.building.build import GuestPaths, HostProfile, build
 from reconciler.domainxml.read import describe_xml
 from reconciler.resources.domains import AttachedDisk, Definition, StartRequest
@@ -51,9 +52,10 @@ def emulated(host: HostProfile) -> HostProfile:
     return replace(host, virtualization="qemu")
 
 
-def without_tpm(text: str) -> str:
-    """The same without a TPM: libvirt refuses a definition with one where swtpm is not installed."""
-    return re.sub(r"<tpm .*?</tpm>", "", text, flags=re.DOTALL)
+def for_any_qemu(text: str) -> str:
+    """Without what libvirt refuses where it is not installed (swtpm), or a newer QEMU has dropped."""
+    text = re.sub(r"<tpm .*?</tpm>", "", text, flags=re.DOTALL)
+    return re.sub(r"pc-i440fx-[12]\.\d+", "pc", text)
 
 
 def test_every_sample_is_stored_and_comes_back_as_ours(
@@ -62,6 +64,7 @@ def test_every_sample_is_stored_and_comes_back_as_ours(
     emulated: HostProfile,
     samples: dict[str, str],
 ) -> None:
+    has_spice = "<value>spice</value>" in connection.getDomainCapabilities(virttype="qemu")
     for name, text in samples.items():
         facts = describe_xml(text)
         wanted = define(
@@ -73,8 +76,13 @@ def test_every_sample_is_stored_and_comes_back_as_ours(
             disks=(Disk(name="system"), Disk(name="vda"), Disk(name="extra", bus=DiskBus.SCSI)),
             interfaces=(Interface(name="nat"), Interface(name="b", bridge="br9", mac="52:54:00:aa:00:02")),
             cloud_init=CloudInit(),
-            domain_xml=without_tpm(text),
+            domain_xml=for_any_qemu(text),
         )
+        if not has_spice and re.search("qxl|spice", wanted.document):
+            with pytest.raises(libvirt.libvirtError) as said:
+                connection.defineXML(wanted.document)
+            assert "install QEMU's SPICE" in refused(said.value, name=name).cure, said.value
+            continue
         domain = connection.defineXMLFlags(wanted.document, libvirt.VIR_DOMAIN_DEFINE_VALIDATE)
         stored = domain.XMLDesc(libvirt.VIR_DOMAIN_XML_INACTIVE)
         domain.undefineFlags(libvirt.VIR_DOMAIN_UNDEFINE_KEEP_NVRAM)

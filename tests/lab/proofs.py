@@ -45,7 +45,7 @@ NODE = """\
 apiVersion: vcl/v1
 kind: Node
 metadata: {{name: {name}}}
-spec: {{unschedulable: {closed}}}
+spec: {{unschedulable: {closed}, overcommit: {{cpu: 16}}}}
 ---
 """
 STILL = 10.0

@@ -148,7 +148,7 @@ def test_each_machine_is_one_of_its_own(lab: Any) -> None:
     for path in ("/etc/machine-id", "/proc/sys/kernel/random/boot_id"):
         found = {node.host.run("cat", path).stdout for node in lab.nodes.values()}
         assert len(found - {Path(path).read_text()}) == 3
-    assert lab.nodes["r1"].host.run("pgrep", "-c", "libvirtd").stdout.strip() == "1"
+    assert lab.nodes["r1"].host.run("pgrep", "-c", "libvirtd|virtqemud").stdout.strip() == "1"
     lab.nodes["r1"].host.run("touch", "/etc/only-here")
     assert not Path("/etc/only-here").exists()
     assert "10.77.0." not in subprocess.run(["ip", "address"], capture_output=True, text=True).stdout

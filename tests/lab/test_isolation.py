@@ -29,7 +29,7 @@ def patient(formed: Any) -> Iterator[Any]:
 
 
 def paused(proof: Any, node: str) -> bool:
-    return bool(proof.nodes[node].virsh("list", "--state-paused", "--name").split())
+    return bool(proof.nodes[node].stand_still("web"))
 
 
 def daemon(proof: Any, node: str) -> int:
@@ -63,7 +63,7 @@ def test_a_node_that_was_fenced_while_cut_off_ends_its_guests_first_and_comes_ba
     proof.fault.cut(home)
     proof.until(lambda: paused(proof, home), "its guest is paused")
     proof.restarts("web", before)
-    assert paused(proof, home)
+    proof.until(lambda: paused(proof, home), "its guest is still paused", 5.0)
     assert proof.fenced() == [home]
     proof.fault.mend(home)
     ended = proof.until(lambda: home not in proof.homes("web"), "the old copy is ended")
@@ -73,6 +73,18 @@ def test_a_node_that_was_fenced_while_cut_off_ends_its_guests_first_and_comes_ba
     proof.run("more", home)
     proof.sound("web")
     proof.end("web", "more")
+
+
+def test_all_guests_are_paused_though_each_pause_waits_for_a_write_that_hangs(proof: Any) -> None:
+    """They are more than the threads that vcld has for other calls of libvirt."""
+    home, vms = proof.workers()[0], [f"busy{number}" for number in range(14)]
+    proof.spread(dict.fromkeys(vms, home), memory="32Mi")
+    assert not proof.nodes[home].stand_still(*vms)
+    proof.fault.freeze("ceph")  # so nobody is fenced, and no VM has to start elsewhere
+    proof.fault.cut(home)
+    proof.until(lambda: proof.nodes[home].stand_still(*vms), "all its guests are paused", 60.0)
+    proof.fault.mend(home)
+    proof.retire(*vms)
 
 
 def test_a_node_that_alone_cannot_reach_ceph_ends_its_guests_which_start_elsewhere(proof: Any) -> None:

@@ -61,7 +61,10 @@ def test_a_guest_counts_on_elsewhere_and_comes_back(proof: Any) -> None:
 def has(proof: Any, node: str, vm: str, cpus: int, devices: str) -> int:
     """Wait until the guest says on this node that it has so much; its memory in MiB."""
     said = re.compile(rf"vcl-guest: has {cpus} cpus, (\d+) MiB, {devices}\r?\n")
-    proof.until(lambda: said.search(proof.nodes[node].console(vm)), f"{vm} has {devices} on {node}")
+    try:
+        proof.until(lambda: said.search(proof.nodes[node].console(vm)), f"{vm} has {devices} on {node}")
+    finally:
+        print(re.sub(r".*: tick .*\n", "", proof.nodes[node].console(vm)))
     return int(said.findall(proof.nodes[node].console(vm))[-1])
 
 

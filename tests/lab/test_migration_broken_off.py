@@ -40,8 +40,7 @@ def test_a_source_that_is_cut_off_pauses_the_guest_in_the_middle_of_it(proof: An
         source, _ = begun("cut", rate="1Mi")
         before = proof.last("cut")
         proof.fault.cut(source)
-        paused = lambda: "cut" in proof.nodes[source].virsh("list", "--state-paused", "--name").split()  # noqa: E731
-        proof.until(paused, "its guest is paused", 10.0)
+        proof.until(lambda: proof.nodes[source].stand_still("cut"), "its guest is paused", 10.0)
         proof.restarts("cut", before)
         proof.fault.mend(source)
         proof.until(lambda: source not in proof.homes("cut"), "the old copy is ended")

@@ -5,11 +5,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from math import ceil
 
 from vcl.checks.machine import Daemon, Finding, Level, Machine
+from vcl.checks.virtualization import LIBVIRT_URI
 
 SOCKETS = "/run/libvirt"
 _WITHOUT = re.compile(r"^\s*stdio_handler\s*=\s*['\"]file['\"]", re.MULTILINE)
+_WORKERS = re.compile(r"^\s*max_workers\s*=\s*(\d+)", re.MULTILINE)
+_USUAL_WORKERS, _SPARE_WORKERS = 20, 5
 
 
 def virtlogd(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
@@ -24,15 +28,62 @@ def virtlogd(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
         check="virtlogd",
         level=Level.FAIL,
         message="virtlogd does not run, and libvirt starts no guest without it",
-        cure="systemctl enable --now virtlogd.socket"
-        if machine.systemd
-        else "rc-service virtlogd start; rc-update add virtlogd default",
+        cure=_starting(machine, "virtlogd"),
+    )
+
+
+def libvirt_drivers(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
+    """libvirt keeps keys and has networks, if they are used: each may be a package or a daemon apart."""
+    nics = (nic for vm in vcld.vms for nic in (vm.get("spec") or {}).get("interfaces") or ())
+    for driver, verb, used, what in (
+        ("secret", "secret-list", _uses_ceph(vcld), "disks in Ceph"),
+        ("network", "net-list", any(nic.get("network") for nic in nics), "a libvirt network"),
+    ):
+        told = machine.run(["virsh", "--readonly", "-c", LIBVIRT_URI, verb]) if used else None
+        check, daemon = f"libvirt-{driver}", f"virt{driver}d"
+        if told is None:
+            continue
+        if told.code == 0:
+            yield Finding(check=check, level=Level.OK, message=f"libvirt has its {driver} driver")
+        elif f"{daemon}-sock" in told.text:
+            message = f"{daemon} does not run; VMs with {what} will not start"
+            yield Finding(check=check, level=Level.FAIL, message=message, cure=_starting(machine, daemon))
+        elif "not supported" in told.text:
+            yield Finding(
+                check=check,
+                level=Level.FAIL,
+                message=f"libvirt lacks its {driver} driver; VMs with {what} will not start",
+                cure=f"install libvirt-daemon-driver-{driver} (Debian, Fedora), or set "
+                'USE="libvirtd virt-network" for app-emulation/libvirt (Gentoo); then restart libvirtd',
+            )
+
+
+def libvirt_workers(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
+    """libvirt can pause all guests at once. On a host that is cut off from its storage each pause takes one
+    of its threads until that is back."""
+    daemon = "virtqemud" if machine.exists(f"{SOCKETS}/virtqemud-sock") else "libvirtd"
+    path = f"/etc/libvirt/{daemon}.conf"
+    settings = machine.text(path)
+    if len(vcld.nodes) < 2 or settings is None:
+        return
+    workers = int(said[1]) if (said := _WORKERS.search(settings)) else _USUAL_WORKERS
+    here = sum((vm.get("status") or {}).get("node") == vcld.version.get("node") for vm in vcld.vms)
+    guests = max(here, ceil(len(vcld.vms) / (len(vcld.nodes) - 1)))  # with its share of a lost node's
+    if guests + _SPARE_WORKERS <= workers:
+        yield Finding(check="libvirt-workers", level=Level.OK, message="libvirt can pause all guests at once")
+        return
+    yield Finding(
+        check="libvirt-workers",
+        level=Level.WARN,
+        message=f"libvirt has {workers} threads, and {guests} guests may run here: if this host is cut off, "
+        "some may not be paused, and run on without their disks beside their successors",
+        cure=f"set max_workers = {2 * guests + _USUAL_WORKERS} in {path} and restart {daemon}; guests run on",
     )
 
 
 def ceph_driver(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     """QEMU has its driver for RBD, if there is a pool in Ceph."""
-    if not any((pool.get("spec") or {}).get("rbd") for pool in vcld.pools):
+    if not _uses_ceph(vcld):
         return
     told = machine.run(["qemu-img", "info", 'json:{"driver":"rbd"}'])  # names no image, so Ceph is not asked
     if told is None:
@@ -63,3 +114,13 @@ def tpm_emulator(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
         message=f"swtpm is not installed; VMs with tpm: true will not start here: {', '.join(asking)}",
         cure="install swtpm and swtpm-tools (Debian, Fedora), swtpm (Arch), app-crypt/swtpm (Gentoo)",
     )
+
+
+def _uses_ceph(vcld: Daemon) -> bool:
+    return any((pool.get("spec") or {}).get("rbd") for pool in vcld.pools)
+
+
+def _starting(machine: Machine, daemon: str) -> str:
+    if machine.systemd:
+        return f"systemctl enable --now {daemon}.socket"
+    return f"rc-service {daemon} start; rc-update add {daemon} default"

@@ -33,6 +33,8 @@ CHECKS: tuple[Check, ...] = (
     virtualization.qemu,
     virtualization.kvm,
     companions.virtlogd,
+    companions.libvirt_drivers,
+    companions.libvirt_workers,
     companions.ceph_driver,
     companions.tpm_emulator,
     virtualization.firmware,

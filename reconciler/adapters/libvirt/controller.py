@@ -108,8 +108,9 @@ class LibvirtController:
 
     async def keep_key(self, key: GuestKey, *, timeout: float) -> None:
         """See KeyKeeper."""
-        await self._link.run(
-            lambda connection, ticket: secrets.put(connection, ticket, key),
+        await self._link.session(timeout=timeout)
+        await self._link.off_loop(
+            lambda: secrets.put(self._link.connect, key),
             timeout=timeout,
             what=f"give libvirt the key '{key.usage}'",
         )

@@ -57,7 +57,9 @@ class LibvirtHost:
         """See Host."""
         profile = await self.profile(timeout)
         return await self._link.run(
-            lambda connection, _: _facts(connection, profile), timeout=timeout, what="ask for the host"
+            lambda connection, _: _facts(connection, profile, self._link.renew),
+            timeout=timeout,
+            what="ask for the host",
         )
 
     async def profile(self, timeout: float) -> HostProfile:
@@ -159,7 +161,7 @@ class LibvirtHost:
         return "qemu"
 
 
-def _facts(connection: libvirt.virConnect, profile: HostProfile) -> HostFacts:
+def _facts(connection: libvirt.virConnect, profile: HostProfile, renew: Callable[[], None]) -> HostFacts:
     _, mebibytes, cpus, *_ = connection.getInfo()
     version = connection.getVersion()
     parts = (version // _VERSION_STEP**2, version // _VERSION_STEP % _VERSION_STEP, version % _VERSION_STEP)
@@ -172,7 +174,7 @@ def _facts(connection: libvirt.virConnect, profile: HostProfile) -> HostFacts:
         nvram_template=_template(profile.uefi),
         secure_nvram_template=_template(profile.secure_uefi),
         processor=profile.processor,
-        networks=_networks(connection),
+        networks=_networks(connection, renew),
     )
 
 
@@ -180,7 +182,7 @@ def _template(installed: Sequence[UefiFirmware]) -> str:
     return installed[0].nvram_template if installed else ""
 
 
-def _networks(connection: libvirt.virConnect) -> HostNetworks:
+def _networks(connection: libvirt.virConnect, renew: Callable[[], None]) -> HostNetworks:
     """Of the host that libvirtd is on; what cannot be told is not known."""
     try:
         active: list[str] | None = connection.listNetworks()
@@ -188,6 +190,8 @@ def _networks(connection: libvirt.virConnect) -> HostNetworks:
         if not failures.is_answer(error):
             raise
         active = None  # a libvirt without networks
+        if "socket is closed" in failures.text(error):
+            renew()  # virtnetworkd was restarted, and this connection never reaches it again
     here = not urlsplit(connection.getURI()).hostname
     try:
         found = bridges() if here else None
@@ -198,7 +202,7 @@ def _networks(connection: libvirt.virConnect) -> HostNetworks:
 
 
 def machine_types(capabilities: str) -> tuple[str, str, dict[str, str]]:
-    """(architecture, emulator, alias -> canonical machine type) of this machine's own architecture, from
+    """(architecture, emulator, name -> canonical machine type) of this machine's own architecture, from
     libvirt's capabilities. Raises ControllerUnavailable when it has no QEMU."""
     wanted = platform.machine()
     for arch in ET.fromstring(capabilities).iterfind("guest/arch"):
@@ -208,8 +212,8 @@ def machine_types(capabilities: str) -> tuple[str, str, dict[str, str]]:
         machines = {}
         for machine in arch.iter("machine"):
             name = (machine.text or "").strip()
-            if name and machine.get("canonical"):
-                machines[name] = str(machine.get("canonical"))
+            if name:
+                machines[name] = machine.get("canonical", name)
         if emulator:
             return wanted, emulator, machines
     raise ControllerUnavailable(

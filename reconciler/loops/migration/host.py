@@ -35,6 +35,7 @@ from reconciler.resources.errors import (
     MigrationRefused,
     NotFound,
     OutcomeUnknown,
+    StartFailed,
     StoreError,
     VclError,
 )
@@ -373,12 +374,12 @@ class MigrationHost:
             return False
         if kept.door is None:
             vm = self._context.views.vm(record.vm)
-            if vm is not None:
-                await self._keys.give(here.controller, self._disks.pools_of(record.vm, vm))
-            kept.opened = here
             try:
+                if vm is not None:
+                    await self._keys.give(here.controller, self._disks.pools_of(record.vm, vm))
+                kept.opened = here
                 kept.door = await here.migrator.let_in(here.guest, other.offer, timeout=timeout)
-            except MigrationRefused as error:
+            except (MigrationRefused, StartFailed) as error:
                 kept.obstacle = error.message
                 return False
         return True

@@ -55,6 +55,45 @@ async def test_a_creation_that_libvirtd_froze_in_appears_late_and_paused(
     assert seen.uid == request.uid
 
 
+async def test_a_qemu_that_does_not_answer_its_pause_holds_up_no_look_and_no_other_guest(
+    controller: Controller, domains: Domains, vm: Callable[..., StartRequest], libvirtd: Any
+) -> None:
+    lifecycle = controller.lifecycle
+    await domains.start(vm("stuck"))
+    await domains.resume("stuck")
+    before, (qemu,) = await domains.seen("stuck"), libvirtd.guests()
+    await domains.start(vm("other"))
+    await domains.resume("other")
+    qemu.signal(signal.SIGSTOP)
+    try:
+        await is_unavailable(lifecycle.isolate("stuck", timeout=2), 20)
+        with pytest.raises(ControllerUnavailable, match="waits for its disks"):
+            await lifecycle.isolate("stuck", timeout=20)
+        await lifecycle.isolate("other", timeout=20)
+        other, stuck = await lifecycle.inventory(timeout=20)
+        assert other.pause_reason is PauseReason.ISOLATED
+        assert stuck == before == await lifecycle.observe("stuck", timeout=20)
+    finally:
+        qemu.signal(signal.SIGCONT)
+
+
+async def test_a_guest_whose_start_hangs_is_listed_with_its_owner(
+    controller: Controller, domains: Domains, vm: Callable[..., StartRequest], libvirtd: Any
+) -> None:
+    request = vm("slow")
+    creation = asyncio.create_task(domains.start(request))
+    while not (qemus := libvirtd.guests()):
+        await asyncio.sleep(0.001)
+    qemus[0].signal(signal.SIGSTOP)
+    try:
+        (seen,) = await controller.lifecycle.inventory(timeout=20)
+    finally:
+        qemus[0].signal(signal.SIGCONT)
+        await creation
+    assert (seen.uid, seen.node, seen.memory) == (request.uid, request.node, request.spec.memory)
+    assert (await domains.seen("slow")).machine.startswith("pc-q35-")
+
+
 async def test_a_creation_that_had_not_begun_by_its_deadline_never_does(
     controller: Controller, domains: Domains, vm: Callable[..., StartRequest], libvirtd: Any
 ) -> None:

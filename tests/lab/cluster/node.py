@@ -6,12 +6,13 @@ import json
 import shutil
 import signal
 import sys
+import time
 import uuid
 from pathlib import Path
 from typing import Any
 
 from .api import STATUS, ask
-from .host import Host
+from .host import Host, environment
 from .processes import LabFailed, until
 from .settings import LabSettings
 from .warm import Warm
@@ -68,6 +69,13 @@ mon client hunt interval backoff = 1
 rbd blocklist expire seconds = 315360000
 """
 LIBVIRTD, VCLD = "libvirtd", "vcld"
+SPLIT = shutil.which("virtqemud", path=environment()["PATH"]) is not None
+"""Where libvirt comes as several daemons (Gentoo, Fedora) those run; virtqemud is called libvirtd here."""
+LIBVIRT = (
+    {"virtsecretd": ["virtsecretd"], "virtproxyd": ["virtproxyd"], LIBVIRTD: ["virtqemud"]}
+    if SPLIT
+    else {LIBVIRTD: ["libvirtd", "--listen"]}
+)
 
 
 class Node:
@@ -91,9 +99,10 @@ class Node:
     def install_libvirt(self) -> None:
         """libvirt's configuration, unless it is there; the host has to exist."""
         place, ip = self.host.files / "etc/libvirt", self.host.address.ip
-        if not (place / "libvirtd.conf").exists():
+        if not (place / "qemu.conf").exists():
             libvirtd = LIBVIRTD_CONF.format(host_uuid=uuid.uuid4(), ip=ip, pki=PKI)
-            (place / "libvirtd.conf").write_text(libvirtd)
+            for program, *_ in LIBVIRT.values():
+                (place / f"{program}.conf").write_text(libvirtd)
             (place / "qemu.conf").write_text(QEMU_CONF.format(ip=ip, pki=PKI))
             self._install_keys(place / "pki")
 
@@ -142,9 +151,10 @@ class Node:
 
     def start_libvirtd(self, *, timeout: float = 60.0) -> None:
         """Returns when it answers. No-op when it runs."""
-        if self.host.daemon(LIBVIRTD) is not None:
+        if all(self.host.daemon(name) for name in LIBVIRT):
             return
-        self.host.spawn(LIBVIRTD, "libvirtd", "--listen")
+        for name, command in LIBVIRT.items():
+            self.host.spawn(name, *command)
         until(
             self._libvirt_answers, timeout, f"libvirtd of {self.name} answers; see {self.host.log(LIBVIRTD)}"
         )
@@ -177,7 +187,7 @@ class Node:
     def _libvirt_answers(self) -> bool:
         if self.host.daemon(LIBVIRTD) is None:
             raise LabFailed(f"libvirtd of {self.name} ended; see {self.host.log(LIBVIRTD)}")
-        return self.host.run("virsh", "-q", "-r", "hostname", check=False).returncode == 0
+        return self.host.run("virsh", "-q", "-r", "hostname; secret-list", check=False).returncode == 0
 
     def _vcld_answers(self) -> bool:
         if self.host.daemon(VCLD) is None:
@@ -234,6 +244,18 @@ class Node:
         """The processes on this host that run the VM, whoever knows of them."""
         mark = f"guest={name},"
         return [each.pid for each in self.host.members() if any(w.startswith(mark) for w in each.words())]
+
+    def stand_still(self, *vms: str) -> bool:
+        """Whether the processors of all these do, as the kernel tells: QEMU 10 says nothing of a pause while
+        a disk owes it an answer."""
+        threads = [t for vm in vms for pid in self.qemus(vm) for t in Path(f"/proc/{pid}/task").iterdir()]
+        try:
+            cpus = [thread / "schedstat" for thread in threads if "CPU" in (thread / "comm").read_text()]
+            before = [cpu.read_text() for cpu in cpus]
+            time.sleep(0.5)  # a guest's timer wakes it many times in that
+            return len(cpus) >= len(vms) and before == [cpu.read_text() for cpu in cpus]
+        except (FileNotFoundError, ProcessLookupError):
+            return False  # a thread has just ended
 
     def console(self, vm: str) -> str:
         """All that the VM has printed on this node; empty when it never ran here."""

@@ -70,6 +70,11 @@ _REFUSALS = (
         "virtlogd.socket (also virtlockd, virtsecretd, virtnetworkd), or rc-service virtlogd start",
     ),
     _Refusal(
+        pattern=r"not supported by the connection driver: vir(Secret|Network)",
+        reason="LibvirtDaemonMissing",
+        cure="install that driver of libvirt: `vcl doctor` names it",
+    ),
+    _Refusal(
         pattern=r"Failed to get .* lock|is another process using the image|already in use by",
         reason="ImageInUse",
         cure="find who holds the image (fuser -v IMAGE, lsof IMAGE) and stop it",
@@ -117,6 +122,18 @@ _REFUSALS = (
         "Gentoo: app-crypt/swtpm)",
     ),
     _Refusal(
+        pattern=r"does not support machine type",
+        reason="UnsupportedConfiguration",
+        cure="write q35 or pc as the machine, in spec.machine or the domainXML, or a version that all nodes "
+        "have (qemu-system-x86_64 -machine help)",
+    ),
+    _Refusal(
+        pattern=r"not support video model 'qxl'|spice\w*'? .*not supported",
+        reason="UnsupportedConfiguration",
+        cure="install QEMU's SPICE: qemu-system-modules-spice (Debian 13, Ubuntu), USE=spice (Gentoo); or "
+        "take it out of the domainXML",
+    ),
+    _Refusal(
         pattern=r"cannot allocate memory|cannot set up guest memory|out of memory",
         reason="InsufficientMemory",
         cure="free memory on this node or lower spec.memory",
@@ -153,7 +170,7 @@ _NOT_MIGRATED = (
         "the CPUs differ: restart the VM, with a cpu.model that all nodes have if it has one of its own",
     ),
     (
-        r"load of migration failed|error while loading state|unsupported machine type",
+        r"load of migration failed|error while loading state|(unsupported|not support) machine type",
         "a guest that a newer QEMU has started may not go back to an older one: upgrade QEMU there first",
     ),
 )
@@ -225,15 +242,22 @@ def not_migrated(error: libvirt.libvirtError, *, name: str) -> MigrationFailed:
     return MigrationFailed(f"cannot migrate {name}: {message}", cure=next(cures, ""))
 
 
+def known(message: str, *, what: str) -> StartFailed | None:
+    """With its reason and its cure, if the message is one of those that people meet."""
+    for refusal in _REFUSALS:
+        if re.search(refusal.pattern, message, re.IGNORECASE):
+            return StartFailed(f"cannot {what}: {message}", reason=refusal.reason, cure=refusal.cure)
+    return None
+
+
 def refused(error: libvirt.libvirtError, *, name: str) -> StartFailed | ControllerUnavailable:
     """Of a creation that libvirtd has answered."""
     message = text(error)
     code = error.get_error_code()
     if code in _UNKNOWN_CODES:
         return ControllerUnavailable(f"cannot start {name}: {message}")
-    for refusal in _REFUSALS:
-        if re.search(refusal.pattern, message, re.IGNORECASE):
-            return StartFailed(f"cannot start {name}: {message}", reason=refusal.reason, cure=refusal.cure)
+    if found := known(message, what=f"start {name}"):
+        return found
     if code in (
         libvirt.VIR_ERR_CONFIG_UNSUPPORTED,
         libvirt.VIR_ERR_XML_ERROR,

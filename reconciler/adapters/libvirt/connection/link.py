@@ -38,6 +38,8 @@ _LAST_PAUSE = 5.0
 _GRACE = 1.0
 """How long a call waits for a connection that is being opened, in seconds."""
 _THREADS = 12
+_GUESTS = 1024
+"""More than a host runs."""
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -58,6 +60,7 @@ class Link:
         self._watch = watch
         self._changed = changed
         self._workers = Workers(name="libvirt-call", size=_THREADS)
+        self._apart = Workers(name="libvirt-apart", size=_GUESTS)
         self._pool = Pool(options.uri, keepalive=options.keepalive)
         self._session: Session | None = None
         self._why = "libvirtd does not answer"
@@ -87,6 +90,7 @@ class Link:
             await asyncio.to_thread(self._thread.join, patience)
         self._session = None
         self._workers.close()
+        self._apart.close()
 
     async def session(self, *, timeout: float) -> Session:
         """The current session. Raises ControllerUnavailable, after a second at most."""
@@ -113,6 +117,18 @@ class Link:
         current = session or await self.session(timeout=timeout)
         call = functools.partial(self._call, current, work, what)
         return await self._workers.run(call, timeout=timeout, what=what, ended=ended)
+
+    async def run_apart(
+        self, work: Callable[[libvirt.virConnect, Ticket], T], *, timeout: float, what: str
+    ) -> T:
+        """Like `run`, for a call that may hang for all guests at once: it waits for no thread, and takes none
+        from other calls."""
+        call = functools.partial(self._call, await self.session(timeout=timeout), work, what)
+        return await self._apart.run(call, timeout=timeout, what=what)
+
+    def renew(self) -> None:
+        """Later calls get new connections. On a worker thread."""
+        self._pool.drain()
 
     def connect(self) -> libvirt.virConnect:
         """A connection for one purpose only, such as a stream; the caller closes it. On a worker thread."""

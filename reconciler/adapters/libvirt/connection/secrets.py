@@ -2,6 +2,9 @@
 
 libvirt forgets them when it restarts, so they are given anew at every start of vcld, after every new
 connection, and before a guest starts.
+
+Each goes by a new connection: virtqemud opens its way to virtsecretd once for a client, and answers "client
+socket is closed" for ever when that daemon was restarted (seen with 11.3).
 """
 
 from __future__ import annotations
@@ -9,26 +12,35 @@ from __future__ import annotations
 import base64
 import binascii
 import xml.etree.ElementTree as ET
+from collections.abc import Callable
 
 import libvirt
 
-from reconciler.adapters.libvirt.connection.workers import Ticket
+from reconciler.adapters.libvirt.connection import failures
+from reconciler.adapters.libvirt.connection.pool import close, is_alive
 from reconciler.domainxml.elements import add
 from reconciler.resources.domains import GuestKey
 from reconciler.resources.errors import StartFailed
 
 
-def put(connection: libvirt.virConnect, ticket: Ticket, key: GuestKey) -> None:
+def put(connect: Callable[[], libvirt.virConnect], key: GuestKey) -> None:
     """Define the secret and set its value; again is the same. Raises libvirtError, and StartFailed for a
-    value that is no key."""
+    value that is no key, or that libvirt refuses: a VM is tried elsewhere then."""
     try:
         value = base64.b64decode(key.value, validate=True)
     except binascii.Error as error:
         raise StartFailed(f"the key '{key.usage}' is not base64", reason="KeyInvalid") from error
-    ticket.step()
-    secret = connection.secretDefineXML(document(key))
-    ticket.step()
-    secret.setValue(value)
+    connection = connect()
+    with failures.asking(lambda: is_alive(connection)):
+        try:
+            connection.secretDefineXML(document(key)).setValue(value)
+        except libvirt.libvirtError as error:
+            if not failures.is_answer(error):
+                raise
+            said, what = failures.text(error), "give libvirt the key for Ceph"
+            raise failures.known(said, what=what) or StartFailed(f"cannot {what}: {said}") from error
+        finally:
+            close(connection)
 
 
 def document(key: GuestKey) -> str:

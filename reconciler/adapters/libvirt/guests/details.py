@@ -3,6 +3,9 @@
 Reading and parsing the XML of every domain is what a resync of a thousand VMs would spend its time on, so
 what an XML says is kept per domain id, until an event says that the domain changed or the connection is lost.
 Invariant: an XML that was fetched before such an event is never cached after it.
+
+Newer libvirt (11.3, not 9.0) gives no XML while a domain starts, arrives, or waits for its QEMU: for as long
+as a migration takes, or its storage hangs. Its marks can be read all the same, so that it holds up no other.
 """
 
 from __future__ import annotations
@@ -10,11 +13,12 @@ from __future__ import annotations
 import threading
 import xml.etree.ElementTree as ET
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import libvirt
 
 from reconciler.adapters.libvirt.guests.processes import Process, Processes
+from reconciler.domainxml import metadata
 from reconciler.domainxml.elements import ensure
 from reconciler.domainxml.parse import DomainXmlInvalid, parse, serialize
 from reconciler.domainxml.read import DomainFacts, describe_xml
@@ -33,6 +37,9 @@ ARRIVED_NAMESPACE = "urn:vcl:arrived:1"
 one that a user paused."""
 ARRIVED_KEY = "vclarrived"
 
+_STUCK = 500
+"""Milliseconds after which a QEMU that has not answered libvirt is not waited for."""
+_COMING = frozenset((libvirt.VIR_DOMAIN_PAUSED_STARTING_UP, libvirt.VIR_DOMAIN_PAUSED_MIGRATION))
 _PHASES = {
     libvirt.VIR_DOMAIN_NOSTATE: DomainPhase.PAUSED,
     libvirt.VIR_DOMAIN_RUNNING: DomainPhase.RUNNING,
@@ -82,6 +89,8 @@ class DetailsCache:
         self._processes = processes
         self._lock = threading.Lock()
         self._known: dict[str, Details] = {}
+        self._last: dict[str, Details] = {}
+        """Also what has changed since."""
         self._version = 0
 
     def forget(self, uuid: str = "") -> None:
@@ -114,22 +123,30 @@ class DetailsCache:
     def keep_only(self, uuids: set[str]) -> None:
         """Drop what is not there any more."""
         with self._lock:
-            for uuid in [known for known in self._known if known not in uuids]:
-                del self._known[uuid]
+            for uuid in self._last.keys() - uuids:
+                del self._last[uuid]
+                self._known.pop(uuid, None)
 
     def details(self, domain: libvirt.virDomain, found: Mapping[str, tuple[Process, ...]] | None) -> Details:
-        """Of an active domain. `found`: a fresh scan of the processes, when the caller has one. Raises
-        libvirtError, and ControllerUnavailable when the XML cannot be read."""
+        """Of an active domain. `found`: a fresh scan of the processes, when the caller lists all domains:
+        then a busy one is never waited for. Raises libvirtError, and ControllerUnavailable when the XML
+        cannot be read."""
         uuid, domain_id = domain.UUIDString(), domain.ID()
         with self._lock:
-            known, version = self._known.get(uuid), self._version
+            known, last, version = self._known.get(uuid), self._last.get(uuid), self._version
         if known is not None and known.domain_id == domain_id and self._same(known, uuid, found):
             return known
         processes = self._find(uuid, found)
         if not processes and known is not None and known.domain_id == domain_id:
             return known  # QEMU has just ended, and libvirt has not noticed: still the same incarnation
+        if _is_busy(domain):
+            before = last.facts if last is not None and last.processes == processes != () else None
+            glimpse = _glimpse(domain, before, processes)
+            if before is not None or found is not None or glimpse.arrived:
+                return glimpse
         fresh = _read(domain, domain_id, processes)
         with self._lock:
+            self._last[uuid] = fresh
             if version == self._version and fresh.processes:
                 self._known[uuid] = fresh
         return fresh
@@ -157,6 +174,48 @@ def _read(domain: libvirt.virDomain, domain_id: int, processes: tuple[Process, .
         arrived=ARRIVED_NAMESPACE in text,
         processes=processes,
     )
+
+
+def _is_busy(domain: libvirt.virDomain) -> bool:
+    """Whether it may take long until libvirt gives its XML."""
+    state, reason = domain.state()
+    if state == libvirt.VIR_DOMAIN_PAUSED and reason in _COMING:
+        return True
+    try:
+        control, _, lasts = domain.controlInfo()
+    except libvirt.libvirtError as error:
+        if error.get_error_code() == libvirt.VIR_ERR_OPERATION_INVALID:
+            return False  # it has just ended
+        raise
+    return control != libvirt.VIR_DOMAIN_CONTROL_OK and bool(
+        lasts > _STUCK or _mark(domain, ISOLATED_NAMESPACE)
+    )
+
+
+def _glimpse(domain: libvirt.virDomain, facts: DomainFacts | None, processes: tuple[Process, ...]) -> Details:
+    """Its owner and its marks as they are; of its hardware the `facts` of before, or else its size."""
+    if facts is None:
+        _, kibibytes, _, vcpus, _ = domain.info()
+        facts = DomainFacts(vcpus=vcpus, memory=kibibytes << 10)
+    owner = _mark(domain, metadata.NAMESPACE)
+    return Details(
+        domain_id=domain.ID(),
+        facts=replace(facts, ownership=metadata.from_plain(owner) if owner else None),
+        starting=bool(_mark(domain, STARTING_NAMESPACE)),
+        isolated=bool(_mark(domain, ISOLATED_NAMESPACE)),
+        arrived=bool(_mark(domain, ARRIVED_NAMESPACE)),
+        processes=processes,
+    )
+
+
+def _mark(domain: libvirt.virDomain, namespace: str) -> str:
+    """That element of its metadata; empty when there is none."""
+    try:
+        return str(domain.metadata(libvirt.VIR_DOMAIN_METADATA_ELEMENT, namespace))
+    except libvirt.libvirtError as error:
+        if error.get_error_code() == libvirt.VIR_ERR_NO_DOMAIN_METADATA:
+            return ""
+        raise
 
 
 def marked_starting(document: str) -> str:

@@ -135,8 +135,11 @@ class Lifecycle:
         )
 
     async def isolate(self, name: str, *, timeout: float) -> None:
-        """See Isolator."""
-        await self.link.run(
+        """See Isolator. QEMU stops the processors at once, and answers when its disks have: on a host that is
+        cut off, not before it is back. QEMU 10 does not even say "paused" until then."""
+        if name in self.isolating:
+            raise ControllerUnavailable(f"the pause of {name} waits for its disks")
+        await self.link.run_apart(
             lambda connection, ticket: self._isolate(connection, ticket, name),
             timeout=timeout,
             what=f"pause {name}",
@@ -256,9 +259,8 @@ class Lifecycle:
                 self._unmark(domain, ticket)  # whoever resumed it did not come so far
             if seen.phase is DomainPhase.RUNNING and self.cache.has_arrived(domain.UUIDString()):
                 self._unmark_arrived(domain, ticket)
-            uuid = domain.UUIDString()
-            running = seen.phase is DomainPhase.RUNNING and uuid not in self.isolating
-            if running and self.cache.is_isolated(uuid):
+            running = seen.phase is DomainPhase.RUNNING and name not in self.isolating
+            if running and self.cache.is_isolated(domain.UUIDString()):
                 self._unmark_isolated(domain, ticket)
             return seen
         other = by_uuid(connection, uid) if uid else None
@@ -363,13 +365,12 @@ class Lifecycle:
             raise
 
     def _isolate(self, connection: libvirt.virConnect, ticket: Ticket, name: str) -> None:
-        domain = _active(connection, name)
-        uuid = domain.UUIDString()
-        self.isolating.add(uuid)
+        self.isolating.add(name)
         try:
-            isolating.isolate(domain, ticket, lambda: self.cache.forget(uuid))
+            domain = _active(connection, name)
+            isolating.isolate(domain, ticket, lambda: self.cache.forget(domain.UUIDString()))
         finally:
-            self.isolating.discard(uuid)
+            self.isolating.discard(name)
 
     def _change(
         self,

@@ -12,7 +12,7 @@ import pytest
 from vcl.api.client import Client
 from vcl.api.session import UsageError
 from vcl.checks.apparmor import apparmor
-from vcl.checks.companions import ceph_driver, tpm_emulator, virtlogd
+from vcl.checks.companions import ceph_driver, libvirt_drivers, libvirt_workers, tpm_emulator, virtlogd
 from vcl.checks.machine import Daemon, Finding, Level, Machine, Ran
 from vcl.checks.selinux import selinux
 from vcl.verbs.doctor import ask_daemon, examine, report
@@ -210,6 +210,39 @@ def test_no_guest_starts_without_virtlogd(well: Machine) -> None:
     written("/etc/libvirt/qemu.conf", '#stdio_handler = "file"\n')(well)
     written("/run/libvirt/virtlogd-sock", "")(well)
     assert [found.level for found in virtlogd(well, VCLD)] == [Level.OK]
+
+
+@pytest.mark.parametrize(
+    ("said", "cures"),
+    [
+        ("Failed to connect socket to '/run/libvirt/virtnetworkd-sock-ro'", ["rc-service virtnetworkd"]),
+        (
+            "this function is not supported by the connection driver",
+            ["install libvirt-daemon-driver-network"],
+        ),
+        ("Failed to connect socket to '/run/libvirt/virtqemud-sock-ro'", []),
+    ],
+)
+def test_libvirts_networks_are_missed_where_a_vm_is_in_one(
+    well: Machine, said: str, cures: list[str]
+) -> None:
+    machine = with_command(well, "virsh", Ran(code=1, text=said))
+    assert list(libvirt_drivers(machine, VCLD)) == []
+    vcld = replace(VCLD, vms=({"spec": {"interfaces": [{"network": "default"}]}},))
+    assert [" ".join(found.cure.split()[:2]) for found in libvirt_drivers(machine, vcld)] == cures
+
+
+@pytest.mark.parametrize("daemon", ["libvirtd", "virtqemud"])
+def test_libvirt_needs_a_thread_for_each_guest_that_may_come(well: Machine, daemon: str) -> None:
+    written(f"/run/libvirt/{daemon}-sock", "")(well)
+    written(f"/etc/libvirt/{daemon}.conf", "#max_workers = 200\n")(well)
+    few, many = (replace(VCLD, nodes=({},) * 3, vms=({},) * vms) for vms in (30, 40))
+    assert [found.level for found in libvirt_workers(well, few)] == [Level.OK]
+    assert list(libvirt_workers(well, replace(many, nodes=({},)))) == [], "one node pauses nobody"
+    [found] = libvirt_workers(well, many)
+    assert f"max_workers = 60 in /etc/libvirt/{daemon}.conf" in found.cure
+    written(f"/etc/libvirt/{daemon}.conf", "max_workers = 60\n")(well)
+    assert [found.level for found in libvirt_workers(well, many)] == [Level.OK]
 
 
 def test_qemu_needs_its_driver_for_pools_in_ceph(well: Machine) -> None:
