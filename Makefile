@@ -1,5 +1,5 @@
 # Two commands matter: `make demo` shows vcl at work, `make test` proves it.
-.PHONY: help install check compiled changed test lint types layers unit bite chaos demo demo-stop lab lab-stop clean-lab packages clean
+.PHONY: help install check compiled changed test lint types layers unit bite chaos soak demo demo-stop lab lab-stop clean-lab packages clean
 .DEFAULT_GOAL := help
 
 BIN := .venv/bin
@@ -49,6 +49,9 @@ bite: install ## plants faults in the product, and shows which test catches each
 
 chaos: install ## accidents at random on real parts, as root: MINUTES=30, and SEED=N for the same ones again
 	$(BIN)/pytest -s tests/lab/chaos.py
+
+soak: install ## accidents at random in the simulation, on all processors: HOURS=10 of a cluster, a fault every 10 s
+	$(BIN)/python tools/soak.py --all --hours $(or $(HOURS),10) --jobs $$(nproc) --length 900 --density 0.1 --pace 10
 
 demo: ## a one-node cluster in the background, and a VM that really boots; NODES=3 for three nodes on Ceph
 	@tools/install.sh $(if $(filter 1,$(or $(NODES),1)),demo,lab)
