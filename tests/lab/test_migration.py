@@ -77,6 +77,8 @@ def test_what_comes_to_a_running_guest_goes_along_with_it_and_leaves_it_again(pr
     held = lambda: set(proof.nodes["r1"].ask("get", "vm", "grown")["status"]["claim"]["disks"])  # noqa: E731
     images = held()
     small = has(proof, source, "grown", 1, "vda 8192, eth0 up")
+    # Emulated, the kernel of Debian 13 takes no further processor, with a bare QEMU neither.
+    cpus = 2 if "may have cpus 0-1" in proof.nodes[source].console("grown") else 1
     path = proof.nodes["r1"].manifests / "grown.yaml"
     before = path.read_text()
     after = (
@@ -86,8 +88,9 @@ def test_what_comes_to_a_running_guest_goes_along_with_it_and_leaves_it_again(pr
         .replace("{name: lan}", "{name: lan, state: down}")
     )
     proof.nodes["r1"].save("grown.yaml", after)
-    large = has(proof, source, "grown", 2, "vda 16384, vdb 32768, eth0 down")
+    large = has(proof, source, "grown", cpus, "vda 16384, vdb 32768, eth0 down")
     assert large - small == 64
+    assert proof.nodes[source].virsh("vcpucount", "grown", "--live", "--active").strip() == "2"
     proof.until(lambda: len(proof.clients("grown")) == 2, "both clients are in its claim")
     assert proof.nodes["r1"].ask("get", "vm", "grown")["status"].get("message", "") == ""
     assert proof.pids("grown") == pids
@@ -98,7 +101,7 @@ def test_what_comes_to_a_running_guest_goes_along_with_it_and_leaves_it_again(pr
     moving.counts_on(proof, target, "grown")
     proof.nodes["r1"].save("cluster.yaml", AT_ONCE)
     proof.nodes["r1"].save("grown.yaml", after.replace(", {name: more, pool: ceph, size: 16Mi}", ""))
-    assert has(proof, target, "grown", 2, "vda 16384, eth0 down") == large
+    assert has(proof, target, "grown", cpus, "vda 16384, eth0 down") == large
     proof.until(lambda: held() == images, "its claim has let go of the disk")
     assert proof.lab.storage.is_open("grown.data")
     assert not proof.lab.storage.is_open("grown.more")

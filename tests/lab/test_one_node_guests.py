@@ -46,6 +46,16 @@ def test_a_guest_that_powers_itself_off_follows_its_run_strategy(node: Any) -> N
     assert len(node.qemus("rerun")) == 1
 
 
+def test_people_are_told_when_a_guest_gets_another_machine(node: Any) -> None:
+    node.start()
+    node.boot("web")
+    assert "MachineChanged" not in node.events("web")
+    node.save("web", machine="pc")
+    node.until_said("web", "spec.machine")
+    assert node.vcl("restart", "web").returncode == 0
+    node.until(lambda: "MachineChanged" in node.events("web"), what="it is told")
+
+
 def test_a_killed_qemu_is_replaced_with_growing_patience_on_the_same_disk(node: Any) -> None:
     node.start()
     pid = node.boot("web", disks=[{"name": "data", "size": "1Mi"}])

@@ -9,6 +9,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -92,6 +93,16 @@ async def test_a_guest_whose_start_hangs_is_listed_with_its_owner(
         await creation
     assert (seen.uid, seen.node, seen.memory) == (request.uid, request.node, request.spec.memory)
     assert (await domains.seen("slow")).machine.startswith("pc-q35-")
+
+
+@pytest.mark.parametrize("first", ["pc-q35-1.0", "pc-q35-99.0"])
+async def test_a_guest_starts_that_first_ran_on_a_much_older_or_newer_qemu(
+    domains: Domains, vm: Callable[..., StartRequest], first: str
+) -> None:
+    with pytest.raises(StartFailed) as refused:
+        await domains.start(vm("aged", machine=first))
+    assert "write q35 or pc" in refused.value.cure
+    assert (await domains.start(replace(vm("aged"), machine=first))).machine.startswith("pc-q35-")
 
 
 async def test_a_creation_that_had_not_begun_by_its_deadline_never_does(
