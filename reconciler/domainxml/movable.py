@@ -18,10 +18,10 @@ def tie(domain_xml: str | None) -> str:
     if not domain_xml:
         return ""
     try:
-        devices = ElementTree.fromstring(domain_xml).find("devices")
+        devices = ElementTree.fromstring(domain_xml).findall("devices/*")
     except ElementTree.ParseError:
         return ""
-    found = sorted({_TIES[each.tag] for each in devices or () if each.tag in _TIES})
+    found = sorted({_TIES[each.tag] for each in devices if each.tag in _TIES})
     if not found:
         return ""
     return f"its domainXML gives it {' and '.join(found)}, which cannot be migrated"

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import ssl
 import subprocess
+import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -195,9 +196,10 @@ def test_an_expired_certificate_is_refused_at_the_start(certificates: Path, tmp_
         f"openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=a"
         f" -keyout {key} -out {request}",
         f"openssl x509 -req -in {request} -CA {certificates}/ca.crt -CAkey {certificates}/ca.key"
-        f" -set_serial 7 -days -1 -out {cert}",
+        f" -set_serial 7 -days 0 -out {cert}",
     ):
         subprocess.run(command.split(), check=True, capture_output=True, umask=0o077)
+    time.sleep(1.1)  # OpenSSL 3.5 makes none that ends before it begins
     error = refused(TlsFiles(ca=certificates / "ca.crt", cert=cert, key=key))
     assert "expired" in error.message
     assert "date" in error.cure
