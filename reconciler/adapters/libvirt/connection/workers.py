@@ -60,6 +60,8 @@ class Workers:
         self._threads: list[threading.Thread] = []
         self._lock = threading.Lock()
         self._busy = 0
+        self._owed = 0
+        """Work that waits or runs; the queue and `_busy` both miss what a thread has just taken."""
 
     @property
     def busy(self) -> int:
@@ -106,8 +108,8 @@ class Workers:
     def _submit(self, ticket: Ticket) -> None:
         with self._lock:
             self._queue.put(ticket)
-            waiting = self._queue.qsize() + self._busy
-            if len(self._threads) < min(self._size, waiting):
+            self._owed += 1
+            if len(self._threads) < min(self._size, self._owed):
                 thread = threading.Thread(target=self._serve, name=self._name, daemon=True)
                 self._threads.append(thread)
                 thread.start()
@@ -121,6 +123,7 @@ class Workers:
             finally:
                 with self._lock:
                     self._busy -= 1
+                    self._owed -= 1
 
 
 def _perform(ticket: Ticket) -> None:

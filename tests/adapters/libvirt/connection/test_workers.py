@@ -63,3 +63,12 @@ async def test_hung_work_holds_up_neither_the_loop_nor_more_threads_than_there_a
     assert await workers.run(lambda _: 1, timeout=5, what="go on") == 1
     assert len(begun) == 3, "what nobody waits for any more never begins"
     workers.close()
+
+
+async def test_no_call_waits_behind_those_that_hang_while_threads_may_be_made() -> None:
+    workers, everybody = Workers(name="test", size=200), threading.Barrier(100, timeout=20)
+    try:
+        calls = (workers.run(lambda _: everybody.wait(), timeout=30, what="wait") for _ in range(100))
+        assert sorted(await asyncio.gather(*calls)) == list(range(100))
+    finally:
+        workers.close()
