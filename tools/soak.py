@@ -9,9 +9,11 @@
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import sys
 import time
+import traceback
 from collections.abc import Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from functools import cache
@@ -20,20 +22,9 @@ from random import SystemRandom
 
 from reconciler.adapters.host.schema_files import load_schemas
 from reconciler.resources.manifest import ParsedFile, parse_manifest
-from reconciler.sim.soak import Plan, soak
-from reconciler.sim.world import SimulationError
+from reconciler.sim.shrinking import shrink
+from reconciler.sim.soak import KINDS, Outcome, Plan, RunFailed, soak
 from reconciler.testing.confirming import manual_fencer
-
-KINDS = {
-    "fencing": "guests on Ceph, and silent nodes are fenced",
-    "moves": "VMs are migrated, and migrations break off",
-    "drains": "nodes are cordoned, drained and brought back",
-    "backups": "old manifest directories are put back",
-    "machines": "with --fencing: hosts are replaced, and called otherwise",
-    "disks": "with --fencing: disks and pools are renamed, cloned and purged",
-    "stores": "older stores are put back",
-    "snapshots": "with --fencing: snapshots are taken, and VMs go back to them",
-}
 
 
 def main() -> int:
@@ -50,7 +41,7 @@ def main() -> int:
         plans, under_way = _plans(chosen), set[Future[tuple[float, str]]]()
         while True:
             while len(under_way) < chosen.jobs and not enough(runs + len(under_way)):
-                under_way.add(pool.submit(_run, next(plans)))
+                under_way.add(pool.submit(_run, next(plans), chosen.shrink))
             if not under_way:
                 break
             done, under_way = wait(under_way, return_when=FIRST_COMPLETED)
@@ -85,6 +76,11 @@ def _parser() -> argparse.ArgumentParser:
     for kind, text in KINDS.items():
         parser.add_argument(f"--{kind}", action="store_true", help=text)
     parser.add_argument("--all", action="store_true", help=f"all of --{', --'.join(KINDS)}")
+    parser.add_argument(
+        "--shrink", type=float, default=120.0, help="real seconds for making a run that failed shorter (120)"
+    )
+    parser.add_argument("--only", type=float, nargs="*", help="the accidents that are left of a shrunk run")
+    parser.add_argument("--gap", type=float, default=math.inf, help="the longest time between two of those")
     return parser
 
 
@@ -98,22 +94,42 @@ def _plans(chosen: argparse.Namespace) -> Iterator[Plan]:
             seconds=chosen.length,
             density=chosen.density,
             pace=chosen.pace,
+            only=None if chosen.only is None else tuple(chosen.only),
+            gap=chosen.gap,
             **kinds,
         )
 
 
-def _run(plan: Plan) -> tuple[float, str]:
+def _run(plan: Plan, patience: float) -> tuple[float, str]:
     """Its virtual seconds, 0.0 when something went wrong, and what there is to tell."""
     try:
-        outcome = soak(plan, _parse, manual_fencer if plan.machines else None)
-    except SimulationError as error:
-        return 0.0, "\n".join((f"seed {plan.seed}: {error}", *getattr(error, "__notes__", ())))
+        outcome = _soak(plan)
+    except RunFailed as error:
+        failed = _shrunk(error, patience) if patience else error
+        story = f"what happened, in {len(failed.accidents)} accidents:\n{failed.story}" if patience else ""
+        return 0.0, "".join(traceback.format_exception(failed, limit=-3)) + story
     return outcome.virtual, (
         f"seed {plan.seed}: {outcome.epochs} masters, {outcome.saves} saves, {outcome.acknowledged} "
         f"applies acknowledged, {outcome.fencings} fencings, {outcome.writes} writes, "
         f"{outcome.replaced} machines replaced, {outcome.put_back} stores put back; "
         f"all well {outcome.well_after:.1f} s after the last fault"
     )
+
+
+def _shrunk(failed: RunFailed, patience: float) -> RunFailed:
+    print(f"{failed}\nagain: {failed.plan}\nit is shrunk for up to {patience:g} s", file=sys.stderr)
+    ends = time.monotonic() + patience
+    for smallest in shrink(failed, _soak):
+        if len(smallest.accidents) < len(failed.accidents):
+            print(f"  seed {failed.plan.seed}: {len(smallest.accidents)} accidents", file=sys.stderr)
+        failed = smallest
+        if time.monotonic() > ends:
+            break
+    return failed
+
+
+def _soak(plan: Plan) -> Outcome:
+    return soak(plan, _parse, manual_fencer if plan.machines else None)
 
 
 def _parse(path: str, data: bytes) -> ParsedFile:

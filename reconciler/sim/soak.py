@@ -6,6 +6,7 @@ A run follows from its values: the same ones give the same run, and a failure na
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from random import Random
@@ -33,7 +34,7 @@ from reconciler.sim.scenarios.scenario import readable
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME, SiteFencer
-from reconciler.sim.world import NodePorts, NotInTime, RandomFaults, World, moments
+from reconciler.sim.world import Agenda, NodePorts, NotInTime, RandomFaults, SimulationError, World
 
 WELL_WITHIN = 30.0
 """Virtual seconds after the end of all faults."""
@@ -46,19 +47,24 @@ LAST_FALLS = 5.0
 PeopleFencer: TypeAlias = Callable[[NodePorts], Fencer]
 LINES = 80
 """Lines of the log that are shown with a failure."""
+KINDS = {
+    "fencing": "guests on Ceph, and silent nodes are fenced",
+    "moves": "VMs are migrated, with vcl and past it, and migrations break off",
+    "drains": "nodes are cordoned, drained and brought back",
+    "backups": "old manifest directories are put back",
+    "machines": "with --fencing: hosts are replaced, and called otherwise",
+    "disks": "with --fencing: disks and pools are renamed, cloned and purged",
+    "stores": "older stores are put back",
+    "snapshots": "with --fencing: snapshots are taken, and VMs go back to them",
+}
+"""The flags of a Plan."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
     """`seconds` of faults, so many beginning in a second (`density`), and an action of a user every `pace`
     seconds on the average; other people act less often, and machines break for good most rarely. `log_size`:
-    transactions that the store remembers. `fencing`: guests have disks in Ceph, and silent nodes are fenced.
-    `drains`: users also cordon, drain and bring back nodes. `moves`: they also migrate VMs, with vcl and past
-    it, and think better of it, and migrations break off. `backups`: they also put older states of manifest
-    directories back. `machines`, with `fencing`: hosts break, are replaced by others of their names, and are
-    called otherwise by mistake. `disks`, with `fencing`: users call disks and pools otherwise, clone, purge,
-    start templates, and answer when asked which image is meant. `stores`: they put older stores back.
-    `snapshots`, with `fencing`: they take snapshots of VMs, and go back to them."""
+    transactions that the store remembers. `only`, `gap`: see Agenda. The others: see KINDS."""
 
     seed: int
     nodes: int = 3
@@ -66,6 +72,8 @@ class Plan:
     density: float = 0.5
     pace: float = 2.0
     log_size: int = 200
+    only: tuple[float, ...] | None = None
+    gap: float = math.inf
     fencing: bool = False
     drains: bool = False
     moves: bool = False
@@ -76,13 +84,26 @@ class Plan:
     snapshots: bool = False
 
     def __str__(self) -> str:
+        flags = [f" --{kind}" for kind in KINDS if getattr(self, kind)]
+        if self.only is not None:
+            flags += [f" --gap {self.gap:g} --only", *(f" {at}" for at in self.only)]
         return (
             f"tools/soak.py --seed {self.seed} --nodes {self.nodes} --length {self.seconds:g} "
-            f"--density {self.density:g} --pace {self.pace:g} --runs 1"
-            f"{' --fencing' * self.fencing}{' --drains' * self.drains}"
-            f"{' --moves' * self.moves}{' --backups' * self.backups}{' --machines' * self.machines}"
-            f"{' --disks' * self.disks}{' --stores' * self.stores}{' --snapshots' * self.snapshots}"
+            f"--density {self.density:g} --pace {self.pace:g} --runs 1{''.join(flags)}"
         )
+
+
+class RunFailed(SimulationError):
+    """Its cause says how. `accidents`: those of the run, as `Plan.only` takes them; `story`: what faults and
+    people did."""
+
+    def __init__(self, cause: Exception, plan: Plan, agenda: Agenda, world: World) -> None:
+        super().__init__(str(cause))
+        self.plan = plan
+        self.accidents = tuple(sorted(agenda.drawn))
+        self.story = readable([line for line in world.log.lines if not line.node])
+        self.add_note(f"again: {plan}")
+        self.add_note(readable(world.log.lines[-LINES:]))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,16 +127,14 @@ class Outcome:
 
 
 def soak(plan: Plan, parse: ParseFile, people: PeopleFencer | None = None) -> Outcome:
-    """One run. `people`: the fencer that takes their word, for `machines`. Raises InvariantBroken, NodeFailed
-    and NotInTime, with how to see it again and the last lines of the log."""
-    with World(seed=plan.seed, log_size=plan.log_size) as world:
-        world.reproducer = str(plan)
-        try:
-            return _Run(plan, world, parse, people).run()
-        except Exception as error:
-            error.add_note(f"again: {plan}")
-            error.add_note(readable(world.log.lines[-LINES:]))
-            raise
+    """One run. `people`: the fencer that takes their word, for `machines`. Raises RunFailed."""
+    agenda, world = Agenda(plan.seconds, plan.only, plan.gap), World(seed=plan.seed, log_size=plan.log_size)
+    world.reproducer = f"seed {plan.seed}"
+    try:
+        with world:
+            return _Run(plan, world, parse, people).run(agenda)
+    except Exception as error:
+        raise RunFailed(error, plan, agenda, world) from error
 
 
 class _Run:
@@ -126,38 +145,36 @@ class _Run:
         self._site = SiteCeph(world) if plan.fencing else None
         self._cluster = SimCluster(world, names, parse, site=self._site, fencers=_fencers(self._site, people))
         self._invariants = Invariants(self._cluster)
-        self._users = Users(
-            self._cluster, self._invariants.files, plan.seed, pace=plan.pace, disks=plan.disks
-        )
+        self._users = Users(self._cluster, self._invariants.files, plan.seed, disks=plan.disks)
         self._technicians = Technicians(self._cluster, plan.seed)
         self._storekeepers = Storekeepers(self._cluster, self._invariants, plan.seed)
 
-    def run(self) -> Outcome:
+    def run(self, agenda: Agenda) -> Outcome:
         world, plan = self._world, self._plan
         self._cluster.found()
         self._cluster.save(world.names[0], CLUSTER, cluster_text(POOL_NAME if plan.disks else ""))
         world.power_on()
         faults = RandomFaults(seed=plan.seed, density=plan.density, seconds=plan.seconds)
-        world.faults.play(faults.schedule(world.names))
-        self._users.begin()
+        world.faults.play(faults.schedule(world.names, agenda))
+        self._users.begin(agenda, plan.pace)
         if plan.disks:
-            DiskPeople(self._cluster, self._invariants.files, plan.seed).begin(plan.seconds, plan.pace)
+            DiskPeople(self._cluster, self._invariants.files, plan.seed).begin(agenda, plan.pace)
         if plan.drains:
-            Caretakers(self._cluster, plan.seed).begin(plan.seconds, plan.pace)
+            Caretakers(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.moves:
-            Movers(self._cluster, plan.seed).begin(plan.seconds, plan.pace)
+            Movers(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.backups:
-            Backups(self._cluster, self._invariants.files, plan.seed).begin(plan.seconds, plan.pace)
+            Backups(self._cluster, self._invariants.files, plan.seed).begin(agenda, plan.pace)
         if plan.machines:
-            self._technicians.begin(plan.seconds, plan.pace)
+            self._technicians.begin(agenda, plan.pace)
         if plan.snapshots:
-            Keepers(self._cluster, plan.seed).begin(plan.seconds, plan.pace)
+            Keepers(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.stores:
-            self._storekeepers.begin(plan.seconds, plan.pace)
+            self._storekeepers.begin(agenda, plan.pace)
         if self._site is not None:
-            Monitors(self._site, plan.seed).begin(plan.seconds)
-        world.run_for(plan.seconds + 0.001)
-        self._users.end()
+            Monitors(self._site, plan.seed).begin(agenda)
+        agenda.play(world.schedule)
+        world.run_for(agenda.ends + 0.001)
         well_after = self._wait(FENCED_WELL_WITHIN if plan.fencing else WELL_WITHIN, self._trouble)
         world.run_for(LAST_FALLS)
         self._wait(self._settling() + SETTLES_WITHIN, self._not_the_best)
@@ -179,8 +196,7 @@ class _Run:
             put_back=self._storekeepers.put_back,
         )
 
-    def _wait(self, limit: float, trouble: object) -> float:
-        assert callable(trouble)
+    def _wait(self, limit: float, trouble: Callable[[], str]) -> float:
         try:
             return self._world.run_until(lambda: not trouble(), limit)
         except NotInTime as error:
@@ -258,17 +274,21 @@ class Monitors:
         self._site = site
         self._random = Random(f"{seed}/monitors")
 
-    def begin(self, seconds: float) -> None:
-        """Trouble now and then for so long; afterwards there is none."""
-        schedule = self._site.world.schedule
-        for at in moments(self._random, 1 / 20.0, seconds):
-            if self._random.random() < 0.5:
-                schedule.call_later(at, self._refuse, self._random.randrange(1, 4))
-            else:
-                schedule.call_later(at, self._hang, True)
-                schedule.call_later(at + self._random.expovariate(1 / 6.0), self._hang, False)
-        schedule.call_later(seconds, self._refuse, 0)
-        schedule.call_later(seconds, self._hang, False)
+    def begin(self, agenda: Agenda) -> None:
+        """Trouble now and then; afterwards there is none."""
+        agenda.now_and_then(self._random, 20.0, self._act)
+        self._site.world.schedule.call_later(agenda.ends, self._refuse, 0)
+        self._site.world.schedule.call_later(agenda.ends, self._hang, False)
+
+    def _act(self) -> None:
+        world = self._site.world
+        if self._random.random() < 0.5:
+            self._refuse(commands := self._random.randrange(1, 4))
+            world.say(f"the monitors will refuse commands: {commands}")
+        else:
+            self._hang(True)
+            world.schedule.call_later(seconds := self._random.expovariate(1 / 6.0), self._hang, False)
+            world.say(f"the monitors answer nothing for {seconds:.1f} s")
 
     def _refuse(self, commands: int) -> None:
         self._site.blocklist.failures = commands

@@ -6,14 +6,14 @@ They look first whether all that is there is saved: what they overwrite before a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from random import Random
 
 from reconciler.planning.manifests.placing_files import keeps_conflict
 from reconciler.sim.clock import START
 from reconciler.sim.scenarios.invariants import Ancestry
 from reconciler.sim.site.cluster import SimCluster
-from reconciler.sim.world import moments
+from reconciler.sim.world import Agenda
 
 REBASE = ".git/rebase-merge/done"
 AGE = 365 * 86400.0
@@ -29,21 +29,21 @@ class Backups:
         self._random = Random(f"{seed}/backups")
         self._taken: dict[str, dict[str, bytes]] = {}
 
-    def begin(self, seconds: float, pace: float) -> None:
-        """Act now and then for so long; `pace`: of the users."""
-        schedule, names = self._cluster.world.schedule, sorted(self._cluster.hosts)
-        for at in moments(self._random, 1 / (2.5 * pace), seconds):
-            act = self._random.choice((self._take, self._put_back, self._rebase))
-            schedule.call_later(at, self._act, act, self._random.choice(names))
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Act now and then; `pace`: of the users."""
+        agenda.now_and_then(self._random, 2.5 * pace, self._act)
 
-    def _act(self, act: Callable[[str], None], node: str) -> None:
+    def _act(self) -> None:
         """A rebase is ended first."""
+        act = self._random.choice((self._take, self._put_back, self._rebase))
+        node = self._random.choice(sorted(self._cluster.hosts))
         if REBASE not in self._cluster.hosts[node].directory.files:
             act(node)
 
     def _take(self, node: str) -> None:
         files = self._manifests(node)
         if self._saved(files):
+            self._cluster.world.say(f"the manifests of {node} are backed up")
             self._taken[node] = files
 
     def _put_back(self, node: str) -> None:

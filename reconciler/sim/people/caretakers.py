@@ -13,7 +13,7 @@ from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.verbs import ask_of_node, ask_to_migrate
 from reconciler.sim.site.cluster import SimCluster
-from reconciler.sim.world import moments
+from reconciler.sim.world import Agenda
 
 
 class Caretakers:
@@ -23,13 +23,15 @@ class Caretakers:
         self._cluster = cluster
         self._random = Random(f"{seed}/caretakers")
 
-    def begin(self, seconds: float, pace: float) -> None:
-        """Act now and then for so long."""
-        schedule, names = self._cluster.world.schedule, sorted(self._cluster.hosts)
-        for at in moments(self._random, 1 / (3 * pace), seconds):
-            verb, back = self._random.choice(tuple(NodeVerb)), self._random.random() < 0.5
-            schedule.call_later(at, self._ask, self._random.choice(names), verb, names, back)
-        schedule.call_later(seconds, self._open, names)
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Act now and then."""
+        agenda.now_and_then(self._random, 3 * pace, self._act)
+        self._cluster.world.schedule.call_later(agenda.ends, self._open, sorted(self._cluster.hosts))
+
+    def _act(self) -> None:
+        names = sorted(self._cluster.hosts)
+        verb, back = self._random.choice(tuple(NodeVerb)), self._random.random() < 0.5
+        self._ask(self._random.choice(names), verb, names, back)
 
     def _open(self, names: list[str]) -> None:
         """All nodes take VMs again; asked until all agree, since the store may be away."""
@@ -53,17 +55,17 @@ class Movers:
         self._cluster = cluster
         self._random = Random(f"{seed}/movers")
 
-    def begin(self, seconds: float, pace: float) -> None:
-        """Act now and then for so long."""
-        schedule, names = self._cluster.world.schedule, sorted(self._cluster.hosts)
-        for at in moments(self._random, 1 / pace, seconds):
-            dice, vm, on = self._random.random(), self._random.choice(VMS), self._random.choice(names)
-            schedule.call_later(at, self._act, dice, vm, on, self._random.choice(tuple(Stage)))
-        schedule.call_later(seconds, self._cluster.wire.breaks.clear)
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Act now and then."""
+        agenda.now_and_then(self._random, pace, self._act)
+        self._cluster.world.schedule.call_later(agenda.ends, self._cluster.wire.breaks.clear)
 
-    def _act(self, dice: float, vm: str, on: str, stage: Stage) -> None:
+    def _act(self) -> None:
+        dice, vm = self._random.random(), self._random.choice(VMS)
+        on = self._random.choice(sorted(self._cluster.hosts))
         if dice < 0.2:
-            self._cluster.wire.breaks[vm] = stage
+            stage = self._cluster.wire.breaks[vm] = self._random.choice(tuple(Stage))
+            self._cluster.world.say(f"a migration of {vm} will break off: {stage}")
         if dice > 0.9:
             self._virsh(vm, on)
         else:

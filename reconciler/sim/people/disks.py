@@ -17,7 +17,7 @@ from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.site.ceph import POOL
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME
-from reconciler.sim.world import moments
+from reconciler.sim.world import Agenda
 
 CLUSTER = "cluster.yaml"
 FILES = "files"
@@ -49,8 +49,8 @@ class DiskPeople:
         self._random = Random(f"{seed}/disks")
         self._serial = 0
 
-    def begin(self, seconds: float, pace: float) -> None:
-        """Furnish the site, and act now and then for so long."""
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Furnish the site, and act now and then."""
         self._furnish()
         acts = (
             self._default,
@@ -61,8 +61,7 @@ class DiskPeople:
             self._clone,
             self._purge,
         )
-        for at in moments(self._random, 1 / (3 * pace), seconds):
-            self._cluster.world.schedule.call_later(at, self._act, self._random.choice(acts))
+        agenda.now_and_then(self._random, 3 * pace, lambda: self._act(self._random.choice(acts)))
 
     def _furnish(self) -> None:
         cluster, first = self._cluster, min(self._cluster.hosts)

@@ -13,7 +13,7 @@ from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_the_desk
 from reconciler.sim.site.cluster import SimCluster
-from reconciler.sim.world import moments
+from reconciler.sim.world import Agenda
 
 OFF = 15.0
 """Seconds after which a VM that was told to stop is rolled back."""
@@ -26,13 +26,14 @@ class Keepers:
         self._cluster = cluster
         self._random = Random(f"{seed}/keepers")
 
-    def begin(self, seconds: float, pace: float) -> None:
-        """Act now and then for so long."""
-        schedule = self._cluster.world.schedule
-        for at in moments(self._random, 1 / pace, seconds):
-            vm = self._random.choice(VMS)
-            schedule.call_later(at, self._take if self._random.random() < 0.6 else self._go_back, vm)
-        schedule.call_later(seconds, self._start)
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Act now and then."""
+        agenda.now_and_then(self._random, pace, self._act)
+        self._cluster.world.schedule.call_later(agenda.ends, self._start)
+
+    def _act(self) -> None:
+        act = self._take if self._random.random() < 0.6 else self._go_back
+        act(self._random.choice(VMS))
 
     def _on(self) -> str:
         return self._random.choice(sorted(self._cluster.hosts))

@@ -16,7 +16,7 @@ from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.invariants import Invariants
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.store import Backup
-from reconciler.sim.world import moments
+from reconciler.sim.world import Agenda
 from reconciler.sim.world.storage import LATE_WITHIN
 
 LOOK = 3.0
@@ -33,14 +33,13 @@ class Storekeepers:
         self._taken: Backup | None = None
         self._at_work = False
 
-    def begin(self, seconds: float, pace: float) -> None:
-        """Act now and then for so long. Afterwards they only finish what they have begun."""
-        schedule = self._cluster.world.schedule
-        for at in moments(self._random, 1 / (20 * pace), seconds):
-            schedule.call_later(at, self._random.choice((self._take, self._begin)))
-        schedule.call_later(LOOK, self._accept)
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Act now and then. Afterwards they only finish what they have begun."""
+        agenda.now_and_then(self._random, 20 * pace, lambda: self._random.choice((self._take, self._begin))())
+        self._cluster.world.schedule.call_later(LOOK, self._accept)
 
     def _take(self) -> None:
+        self._cluster.world.say("the store is backed up")
         self._taken = self._cluster.world.storage.cluster.backup()
 
     def _begin(self) -> None:

@@ -16,7 +16,7 @@ from reconciler.resources.records import Session, load
 from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.verbs import ask_to_forget
 from reconciler.sim.site.cluster import SimCluster
-from reconciler.sim.world import NodePorts, moments
+from reconciler.sim.world import Agenda, NodePorts
 
 PAUSE = 2.0
 OFF = 15.0
@@ -42,13 +42,14 @@ class Technicians:
         self._broken: set[str] = set()
         self.replaced = 0
 
-    def begin(self, seconds: float, pace: float) -> None:
-        """Now and then for so long. Afterwards they finish what they have begun."""
-        for at in moments(self._random, 1 / (10 * pace), seconds):
-            host = self._random.choice(sorted(self._cluster.hosts))
-            act = self._random.choice((self._breaks, self._misname))
-            self._cluster.world.schedule.call_later(at, act, host)
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Now and then. Afterwards they finish what they have begun."""
+        agenda.now_and_then(self._random, 10 * pace, self._act)
         self._look()
+
+    def _act(self) -> None:
+        act = self._random.choice((self._breaks, self._misname))
+        act(self._random.choice(sorted(self._cluster.hosts)))
 
     @property
     def at_work(self) -> str:

@@ -15,6 +15,7 @@ from reconciler.sim.scenarios.verbs import apply
 from reconciler.sim.scenarios.writing import manifest, virtual_machine
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME
+from reconciler.sim.world import Agenda
 
 VMS = ("a", "b", "c", "d", "e", "f")
 OTHER_NAME = "vms"
@@ -25,39 +26,24 @@ TEMPLATE = "golden"
 
 
 class Users:
-    """They act every `pace` seconds on the average. `disks`: they call disks and pools otherwise now and
-    then."""
+    """`disks`: they call disks and pools otherwise now and then."""
 
-    def __init__(self, cluster: SimCluster, files: Ancestry, seed: int, *, pace: float, disks: bool) -> None:
+    def __init__(self, cluster: SimCluster, files: Ancestry, seed: int, *, disks: bool) -> None:
         self.saves = 0
         self.acknowledged = 0
         self._cluster = cluster
         self._files = files
-        self._pace = pace
         self._renames = disks
         self._random = Random(f"{seed}/users")
         self._serial = 0
-        self._working = False
         self._answers = Answers(cluster, self._random, self._say_disk, choose=disks)
 
-    def begin(self) -> None:
-        """Work until `end`."""
-        self._working = True
-        self._next()
-
-    def end(self) -> None:
-        """They only confirm from now on what they did before, and say what they meant."""
-        self._working = False
-        self._confirm()
-
-    def _next(self) -> None:
-        world = self._cluster.world
-        world.schedule.call_later(self._random.expovariate(1 / self._pace), self._act)
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Act now and then. Afterwards they only confirm what they did, and say what they meant."""
+        agenda.now_and_then(self._random, pace, self._act)
+        self._cluster.world.schedule.call_later(agenda.ends, self._confirm)
 
     def _act(self) -> None:
-        if not self._working:
-            return
-        self._next()
         node, vm = self._random.choice(sorted(self._cluster.hosts)), self._random.choice(VMS)
         dice = self._random.random()
         if not self._cluster.world.node(node).on:

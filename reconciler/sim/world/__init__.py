@@ -32,6 +32,7 @@ Random faults: `world.faults.play(plan.schedule(world.names), reproducer=str(pla
 An exception that no task and no callback of a node handles makes `run_for` and `run_until` raise NodeFailed.
 """
 
+from reconciler.sim.world.agenda import Agenda
 from reconciler.sim.world.clock import NodeClock
 from reconciler.sim.world.connection import NetworkTimes
 from reconciler.sim.world.errors import BadScript, NodeFailed, NotInTime, SimulationError
@@ -39,7 +40,7 @@ from reconciler.sim.world.faults import VERBS, Fault, Faults, parse
 from reconciler.sim.world.loop import NodeLoop
 from reconciler.sim.world.network import Network
 from reconciler.sim.world.node import Node, NodePorts, Program
-from reconciler.sim.world.random_faults import RandomFaults, moments
+from reconciler.sim.world.random_faults import RandomFaults
 from reconciler.sim.world.record import Line, Log
 from reconciler.sim.world.storage import Reach, Storage
 from reconciler.sim.world.store import WorldLeases, WorldStore
@@ -48,6 +49,7 @@ from reconciler.sim.world.world import World
 
 __all__ = [
     "VERBS",
+    "Agenda",
     "BadScript",
     "Fault",
     "Faults",
@@ -70,6 +72,5 @@ __all__ = [
     "World",
     "WorldLeases",
     "WorldStore",
-    "moments",
     "parse",
 ]

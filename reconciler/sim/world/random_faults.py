@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from random import Random
 
+from reconciler.sim.world.agenda import Agenda
 from reconciler.sim.world.faults import Fault
 
 SHORTEST = 0.3
@@ -22,29 +23,18 @@ class RandomFaults:
     seconds: float = 60.0
     longest: float = 20.0
 
-    def schedule(self, nodes: Sequence[str]) -> tuple[Fault, ...]:
+    def schedule(self, nodes: Sequence[str], agenda: Agenda | None = None) -> tuple[Fault, ...]:
         """The faults for these nodes, by time; the last one heals everything."""
-        random = Random(f"{self.seed}/faults")
+        random, agenda = Random(f"{self.seed}/faults"), agenda or Agenda(self.seconds)
         kinds = [kind for kind, least in _KINDS if len(nodes) >= least]
         found: list[Fault] = []
-        for at in moments(random, self.density, self.seconds):
+        for at in agenda.moments(random, self.density):
             lasts = min(SHORTEST + random.expovariate(1 / 4.0), self.longest)
             for offset, line in random.choice(kinds)(random, nodes, lasts):
                 verb, *words = line.split()
-                found.append(
-                    Fault(at=min(round(at + offset, 3), self.seconds), verb=verb, words=tuple(words))
-                )
+                found.append(Fault(at=min(round(at + offset, 3), agenda.ends), verb=verb, words=tuple(words)))
         found.sort(key=lambda fault: fault.at)
-        return (*found, Fault(at=self.seconds, verb="heal"))
-
-
-def moments(random: Random, rate: float, end: float) -> Iterator[float]:
-    """Times at which something happens, `rate` times a second on the average, up to `end`; each is drawn
-    after what the caller draws for the one before."""
-    at = random.expovariate(rate)
-    while at < end:
-        yield at
-        at += random.expovariate(rate)
+        return (*found, Fault(at=agenda.ends, verb="heal"))
 
 
 _Episode = list[tuple[float, str]]

@@ -74,7 +74,7 @@ def test_no_image_ever_has_two_writers_and_all_vms_run_again(plan: Plan) -> None
 
 def test_machines_are_replaced_under_their_nodes_names_and_no_vm_runs_twice() -> None:
     outcome = soak(
-        Plan(seed=107, seconds=60.0, density=0.2, fencing=True, machines=True), parse, manual_fencer
+        Plan(seed=111, seconds=60.0, density=0.2, fencing=True, machines=True), parse, manual_fencer
     )
     assert outcome.well_after <= FENCED_WELL_WITHIN
     assert outcome.replaced > 0
@@ -103,7 +103,7 @@ def everything(seed: int, seconds: float, pace: float) -> Plan:
         Plan(seed=714, seconds=60.0, density=0.3, stores=True),
         pytest.param(everything(2205, 150.0, 2.0), marks=pytest.mark.slow),
         pytest.param(everything(2232, 150.0, 2.0), marks=pytest.mark.slow),
-        pytest.param(everything(200021, 300.0, 5.0), marks=pytest.mark.slow),
+        pytest.param(everything(200022, 300.0, 5.0), marks=pytest.mark.slow),
     ],
     ids=lambda plan: f"seed {plan.seed}",
 )

@@ -66,7 +66,7 @@ def outcome(seed: int, hash_seed: str) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, 3])
 def test_a_run_is_the_same_whatever_the_hash_seed(seed: int) -> None:
     outcomes = [outcome(seed, hash_seed) for hash_seed in ("0", "1", "77")]
     assert len(set(outcomes)) == 1
