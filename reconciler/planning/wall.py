@@ -4,6 +4,15 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
+SKEW = 3600.0
+"""Seconds by which the clocks of hosts may differ before one of them counts as wrong."""
+
+
+def ahead(time: str, now: str) -> bool:
+    """Whether it is still to come, so that the clock which wrote it was wrong, or this one is. Who waits for
+    something that follows from it may wait for years."""
+    return between(now, time, otherwise=0.0) > SKEW
+
 
 def later(wall: str, seconds: float) -> str:
     """The wall-clock time so much later."""

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import typer
 
+from reconciler.planning.wall import ahead
 from reconciler.resources.errors import BackupError, NotFound
 from reconciler.resources.kinds import Kind, info_for
-from vcl.api.session import UsageError, connect
+from vcl.api.session import UsageError, connect, warn
 
 if TYPE_CHECKING:
     from reconciler.adapters.backups.target import MountedTarget
@@ -65,7 +67,13 @@ def backup_named(
 ) -> tuple[Backup, MountedTarget]:
     """The backup with this id, or the newest one of this VM, and where it is."""
     place, secret = opened(ctx, target, directory, key)
-    return backup_of(place, _newest(place, id), secret), place
+    found = backup_of(place, _newest(place, id), secret)
+    if id != id_of(found) and ahead(found.head["taken"], datetime.now(UTC).isoformat()):
+        warn(
+            f"{id_of(found)} is dated in the future, so it may not be the newest; "
+            f"'vcl backup list {id}' shows the others"
+        )
+    return found, place
 
 
 def _newest(place: MountedTarget, id: str) -> str:

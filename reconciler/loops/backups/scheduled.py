@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from reconciler.loops.backups.desk import BackupDesk
 from reconciler.loops.host.context import NodeContext
+from reconciler.planning.wall import ahead, between
 from reconciler.resources.errors import DoesNotBoot, VclError
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import EventType
@@ -61,8 +63,9 @@ class ScheduledBackups:
 
     def _is_due(self, vm: str, period: timedelta) -> bool:
         """Whether the last test is that long ago, but for the minutes that a backup takes."""
-        last, now = self._desk.last(vm), datetime.fromisoformat(self._context.clock.wall())
-        return last is None or not last.booted or now - datetime.fromisoformat(last.booted) > period - _SLACK
+        last = self._desk.last(vm)
+        ago = between(last.booted if last else None, self._context.clock.wall(), otherwise=math.inf)
+        return abs(ago) > (period - _SLACK).total_seconds()
 
     async def _has_run_since(self, vm: str, schedule: str, spec: BackupScheduleSpec) -> bool:
         """Whether it runs, or did after the schedule's last backup."""
@@ -72,7 +75,8 @@ class ScheduledBackups:
         ready = (
             next((c for c in status.conditions if c.type is ConditionType.READY), None) if status else None
         )
-        taken = max((await self.taken(vm, schedule, spec)).values(), default="")
+        times, now = (await self.taken(vm, schedule, spec)).values(), self._context.clock.wall()
+        taken = max((each for each in times if not ahead(each, now)), default="")
         return ready is None or ready.last_transition_time > taken
 
     async def drop(self, vm: str, names: Sequence[str], spec: BackupScheduleSpec) -> None:

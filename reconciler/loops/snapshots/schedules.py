@@ -1,7 +1,8 @@
 """Does for VMs what schedules ask for, and removes what has had its time: snapshots, backups.
 
 What was done last stands in the storage, so a VM that comes from another node, or is started again, goes on
-where it was; however much was missed, it is made up for once.
+where it was; however much was missed, it is made up for once. What is dated in the future is left alone:
+it neither counts as the last one nor is it removed.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from typing import Any, Protocol
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.snapshots.desk import SnapshotDesk
 from reconciler.planning.snapshots.retention import surplus
+from reconciler.planning.wall import ahead
 from reconciler.resources.errors import VclError
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import ClaimPhase, EventType, SpecRecord
@@ -70,6 +72,8 @@ class Schedules:
         self._context = context
         self._scheduled = scheduled
         self._due: dict[tuple[str, str], _Due] = {}
+        self._latest = ""
+        """The latest time that something of `_due` may be reckoned from."""
         self.last: dict[tuple[str, str], datetime] = {}
         """When the last one was taken, by VM and schedule, of those that this node sees to."""
 
@@ -82,6 +86,8 @@ class Schedules:
 
     async def look(self) -> None:
         """Do what is due, one after the other: it is the same storage that is asked."""
+        if ahead(self._latest, self._context.clock.wall()):  # the clock was set back
+            self._due, self.last, self._latest = {}, {}, ""
         wanted = dict(self._wanted())
         self._due = {key: due for key, due in self._due.items() if key in wanted}
         self.last = {key: at for key, at in self.last.items() if key in wanted}
@@ -128,20 +134,23 @@ class Schedules:
         taken = await self._taken(vm, name, spec)
         schedule = self._context.views.spec_record(self._scheduled.kind, name)
         made = [record.metadata.creation_timestamp, schedule.metadata.creation_timestamp if schedule else ""]
-        since = max(taken.values(), default=None) or max(_moment(each) for each in made if each)
+        since = max(taken.values(), default=None) or min(max(map(_moment, filter(None, made))), self._now())
         return next_run(spec.schedule, spec.time_zone, since)
 
     async def _taken(self, vm: str, name: str, spec: ScheduleSpec) -> dict[str, datetime]:
         """When those of the schedule were, in its time zone."""
         where = zone(spec.time_zone)
         found = await self._scheduled.taken(vm, name, spec)
-        times = {each: _moment(taken).astimezone(where) for each, taken in found.items()}
+        now = self._context.clock.wall()
+        times = {each: _moment(at).astimezone(where) for each, at in found.items() if not ahead(at, now)}
         if times:
             self.last[vm, name] = max(times.values())
         return times
 
     def _now(self) -> datetime:
-        return _moment(self._context.clock.wall())
+        wall = self._context.clock.wall()
+        self._latest = max(self._latest, wall)
+        return _moment(wall)
 
 
 class ScheduledSnapshots:

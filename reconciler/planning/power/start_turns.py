@@ -100,9 +100,7 @@ def progress(
         return replace(start, left=tuple(vm for vm in start.left if vm in starting.union(left)))
     if plan.binds or starting:
         return start
-    missing = (
-        any(node.refuses for node in nodes) and between(start.ordered, now, otherwise=math.inf) <= PATIENCE
-    )
+    missing = any(node.refuses for node in nodes) and _lately(start.ordered, now)
     return start if left and missing else replace(start, finished=now, left=left)
 
 
@@ -125,6 +123,11 @@ def _standing(records: VmRecords, placed: bool, now: str) -> Standing:
 
 def _starting(records: VmRecords, now: str) -> Standing:
     bound = records.binding.bound if records.binding is not None else ""
-    if records.failed or between(bound, now, otherwise=math.inf) > PATIENCE:
+    if records.failed or not _lately(bound, now):
         return Standing.OUT
     return Standing.STARTING
+
+
+def _lately(time: str, now: str) -> bool:
+    """Not when the clock was set back since, as happens soon after a boot: that would be waited for too."""
+    return abs(between(time, now, otherwise=math.inf)) <= PATIENCE

@@ -106,3 +106,21 @@ async def test_a_schedule_that_was_suspended_misses_nothing_of_that_time(office:
     assert await office.pass_(43) == []
     await office.schedule()
     assert await office.pass_(5) == []
+
+
+async def test_a_clock_that_was_years_ahead_hides_none(office: Office, monkeypatch) -> None:
+    with monkeypatch.context() as wrong:
+        wrong.setattr(type(office.desk.clock), "wall", lambda _: "2036-01-01T02:00:00Z")
+        await office.backed_up("2036-01-01T02:00:00Z")
+        await office.pass_(1)
+    (words,) = await office.pass_(22)
+    assert "the backup of 2026-02-01T02:00:00Z is not there" in words
+
+
+async def test_the_years_that_a_clock_skips_are_not_gone_through(office: Office, monkeypatch) -> None:
+    """A host without a battery boots in 1970."""
+    office.desk.clock.advance(24 * HOUR)
+    with monkeypatch.context() as wrong:
+        wrong.setattr(type(office.desk.clock), "wall", lambda _: "1970-01-01T00:00:00Z")
+        await office.pass_(1)
+    assert await office.pass_(1) == []

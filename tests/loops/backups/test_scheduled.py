@@ -141,6 +141,46 @@ async def test_a_test_that_cannot_be_made_costs_no_second_backup(world: Nightly)
     assert len(world.node.kept.booted) == 1
 
 
+WRONG = "2036-01-01T00:00:00Z"
+
+
+@pytest.mark.parametrize("restarted", [False, True])
+async def test_they_go_on_after_a_clock_was_years_ahead(world: Nightly, restarted: bool) -> None:
+    await world.run(ROOT)
+    await world.schedule(retention={"keepLast": 1}, verifyBoot="daily")
+    assert await world.at(WRONG) == [WRONG]
+    if restarted:
+        await world.schedule(retention={"keepLast": 1}, verifyBoot="daily")
+    nights = "2026-12-24T03:00:00Z", "2026-12-25T03:00:00Z"
+    assert await world.at("2026-12-24T01:00:00Z", *nights) == [nights[1], WRONG]
+    assert len(world.node.kept.booted) == 3
+    world.clock.time = "2026-12-25T12:00:00Z"
+    await world.stop()
+    assert await world.at("2026-12-26T03:00:00Z") == ["2026-12-26T03:00:00Z", WRONG]
+
+
+async def test_a_schedule_that_was_made_by_a_wrong_clock_begins_all_the_same(world: Nightly) -> None:
+    world.clock.time = WRONG
+    await world.run(ROOT)
+    await world.schedule()
+    assert await world.at("2026-12-24T01:00:00Z", "2026-12-24T03:00:00Z") == ["2026-12-24T03:00:00Z"]
+
+
+async def test_a_clock_that_is_years_behind_costs_no_backup(world: Nightly) -> None:
+    await world.run(ROOT)
+    await world.schedule(retention={"keepLast": 1})
+    right, wrong = "2026-12-24T03:00:00Z", "1970-01-01T03:00:00Z"
+    assert await world.at(right, "1970-01-01T00:00:00Z", wrong) == [wrong, right]
+
+
+async def test_clocks_that_differ_by_a_minute_make_no_second_one(world: Nightly) -> None:
+    await world.run(ROOT)
+    await world.schedule()
+    await world.at("2026-12-24T03:00:00Z")
+    await world.schedule()
+    assert len(await world.at("2026-12-24T02:59:00Z", "2026-12-24T03:00:10Z")) == 1
+
+
 def _backed_up(world: Nightly) -> dict[str, Any]:
     shown = merged_object(world.node.cache, Kind.VIRTUAL_MACHINE, "web")
     assert shown is not None

@@ -112,7 +112,8 @@ def test_a_vm_that_does_not_come_up_is_waited_for_by_nobody() -> None:
     halted = replace(DB, desired=Desired(wish=Wish.STOP, reason=""))
     failed = replace(DB, binding=BOUND, failed={"r1": FailedOn(count=3, why="it crashes")})
     long = replace(DB, binding=replace(BOUND, bound="2026-01-01T11:00:00Z"), claim=OWNED)
-    for other in (halted, failed, long, DB):  # the last one has no place
+    wrong_clock = replace(long, binding=replace(BOUND, bound="2036-01-01T11:00:00Z"))
+    for other in (halted, failed, long, wrong_clock, DB):  # the last one has no place
         assert bound(plan("web"), other, WEB) == ["web"]
 
 

@@ -31,6 +31,17 @@ def kept(tmp_path: Path) -> Path:
     return place
 
 
+def test_a_backup_of_a_wrong_clock_is_not_silently_the_newest(kept: Path, tmp_path: Path, capsys) -> None:
+    restore = ["backup", "restore", "web1", "--dir", str(kept), "--to"]
+    assert main([*restore, str(tmp_path / "a.raw")]) == 0
+    assert "future" not in capsys.readouterr().err
+    target = MountedTarget(kept)
+    made = back_up(target, subject(day=50_000), {"root": SimDisk(MIB).snapshot("then")}, effort=ALONE)
+    target.close()
+    assert main([*restore, str(tmp_path / "b.raw")]) == 0
+    assert f"warning: {made.id} is dated in the future" in capsys.readouterr().err
+
+
 def serve(kept: Path, socket: Path) -> list[str]:
     return [sys.executable, "-m", "vcl.main", "backup", "serve", "web1", str(socket), "--dir", str(kept)]
 
