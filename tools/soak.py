@@ -111,7 +111,8 @@ def _run(plan: Plan, patience: float) -> tuple[float, str]:
     return outcome.virtual, (
         f"seed {plan.seed}: {outcome.epochs} masters, {outcome.saves} saves, {outcome.acknowledged} "
         f"applies acknowledged, {outcome.fencings} fencings, {outcome.writes} writes, "
-        f"{outcome.replaced} machines replaced, {outcome.put_back} stores put back; "
+        f"{outcome.replaced} machines replaced, {outcome.put_back} stores put back, "
+        f"{outcome.restored} disks restored; "
         f"all well {outcome.well_after:.1f} s after the last fault"
     )
 

@@ -40,7 +40,7 @@ class SimBackups:
         failure, self.failure = self.failure, None
         if failure is not None:
             raise failure
-        id = f"{job.vm}/{job.taken}-{len(self.jobs)}"
+        id = f"{job.vm}/{job.taken.replace(':', '')}-{len(self.jobs)}"
         self.jobs[id] = job
         tell(1.0, 0.0, 1 << 20)
         return BackupMade(id=id, read=1 << 20, stored=1 << 10)

@@ -69,7 +69,7 @@ class SimRbd:
         if format not in (None, DiskFormat.RAW):
             raise ImageInvalid(f"the image '{image}' cannot be {format}: images of an RBD pool are raw")
         made = self._make(content)
-        if name not in self.ceph.images and isinstance(content, CopyOf):
+        if name not in self.ceph.images and isinstance(content, CopyOf | Restored):
             progress(0.5)
             await asyncio.sleep(self.copy_seconds)
             await self._answers(60.0)

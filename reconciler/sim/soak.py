@@ -21,6 +21,7 @@ from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Epoch, load
 from reconciler.resources.status import Phase, VmNodeStatus
+from reconciler.sim.people.archivists import Archivists
 from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
 from reconciler.sim.people.disks import CLUSTER, IMAGE_FILE, DiskPeople, cluster_text
@@ -56,6 +57,7 @@ KINDS = {
     "disks": "with --fencing: disks and pools are renamed, cloned and purged",
     "stores": "older stores are put back",
     "snapshots": "with --fencing: snapshots are taken, and VMs go back to them",
+    "restores": "with --fencing: VMs are backed up, and restored",
 }
 """The flags of a Plan."""
 
@@ -82,6 +84,7 @@ class Plan:
     disks: bool = False
     stores: bool = False
     snapshots: bool = False
+    restores: bool = False
 
     def __str__(self) -> str:
         flags = [f" --{kind}" for kind in KINDS if getattr(self, kind)]
@@ -111,7 +114,7 @@ class Outcome:
     """What happened in a run. `virtual`: seconds; `well_after`: until all was well after the faults;
     `fencings`: hosts shut out of Ceph; `writes`: of guests; `moved`: migrations that succeeded;
     `acknowledged`: applies that a user was told had succeeded; `replaced`: machines;
-    `put_back`: stores."""
+    `put_back`: stores; `restored`: images that were made of backups."""
 
     virtual: float
     well_after: float
@@ -124,6 +127,7 @@ class Outcome:
     moved: int = 0
     replaced: int = 0
     put_back: int = 0
+    restored: int = 0
 
 
 def soak(plan: Plan, parse: ParseFile, people: PeopleFencer | None = None) -> Outcome:
@@ -169,6 +173,8 @@ class _Run:
             self._technicians.begin(agenda, plan.pace)
         if plan.snapshots:
             Keepers(self._cluster, plan.seed).begin(agenda, plan.pace)
+        if plan.restores:
+            Archivists(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.stores:
             self._storekeepers.begin(agenda, plan.pace)
         if self._site is not None:
@@ -194,6 +200,7 @@ class _Run:
             moved=sum("has left" in line.text for line in world.log.lines),
             replaced=self._technicians.replaced,
             put_back=self._storekeepers.put_back,
+            restored=self._site.restored if self._site is not None else 0,
         )
 
     def _wait(self, limit: float, trouble: Callable[[], str]) -> float:

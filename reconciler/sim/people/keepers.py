@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from random import Random
 
-from reconciler.loops.snapshots.desk import SnapshotDesk
+from reconciler.loops.assembly import Node as Loops
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Intent, load
 from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import stored
-from reconciler.sim.scenarios.verbs import ask_of_vm, ask_the_desk
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_where_it_is
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import Agenda
 
@@ -39,7 +39,8 @@ class Keepers:
         return self._random.choice(sorted(self._cluster.hosts))
 
     def _take(self, vm: str) -> None:
-        ask_the_desk(self._cluster, self._on(), vm, f"create {vm}", lambda desk: desk.take(vm))
+        words = f"vcl snapshot create {vm}"
+        ask_where_it_is(self._cluster, self._on(), vm, words, lambda loops: loops.snapshots.take(vm))
 
     def _go_back(self, vm: str) -> None:
         ask_of_vm(self._cluster, self._on(), Verb.STOP, vm)
@@ -48,13 +49,13 @@ class Keepers:
         later(OFF + wait, lambda: ask_of_vm(self._cluster, self._on(), Verb.START, vm))
 
     def _roll_back(self, vm: str) -> None:
-        async def oldest(desk: SnapshotDesk) -> None:
-            found = (await desk.show(vm)).items
+        async def oldest(loops: Loops) -> None:
+            found = (await loops.snapshots.show(vm)).items
             if found:
-                await desk.roll_back(vm, found[0].name)
-                await desk.drop(vm, found[0].name)
+                await loops.snapshots.roll_back(vm, found[0].name)
+                await loops.snapshots.drop(vm, found[0].name)
 
-        ask_the_desk(self._cluster, self._on(), vm, f"rollback {vm}", oldest)
+        ask_where_it_is(self._cluster, self._on(), vm, f"vcl snapshot rollback {vm}", oldest)
 
     def _start(self) -> None:
         """Asked until all are to run: the store may be away."""

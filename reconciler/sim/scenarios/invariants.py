@@ -279,7 +279,7 @@ class Ancestry:
         if data is not None:
             self._authored.append((node, path, data))
             loops = self._cluster.loops(node)
-            if self._older_store and (loops is None or not loops.manifests.compared):
+            if self._older_store and (loops is None or loops.frozen() or not loops.manifests.compared):
                 self._older_store.add((path, data))
 
     def deleted(self, path: str) -> None:

@@ -19,7 +19,6 @@ from reconciler.loops.migration.rebalance_requests import RebalanceRequests
 from reconciler.loops.migration.requests import MigrationRequests
 from reconciler.loops.placement.plans import Plans
 from reconciler.loops.reports.cluster import view_of
-from reconciler.loops.snapshots.desk import SnapshotDesk
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.membership.liveness import Standing
 from reconciler.planning.power.node_intents import NodeVerb
@@ -132,10 +131,10 @@ def ask_of_vm(cluster: SimCluster, on: str, verb: Verb, vm: str) -> None:
         _call(cluster, on, f"vcl {verb} {vm}", partial(intents.apply, verb, vm))
 
 
-def ask_the_desk(
-    cluster: SimCluster, on: str, vm: str, words: str, ask: Callable[[SnapshotDesk], Awaitable[object]]
+def ask_where_it_is(
+    cluster: SimCluster, on: str, vm: str, words: str, ask: Callable[[Loops], Awaitable[object]]
 ) -> None:
-    """`vcl snapshot` on a host, which asks the one that has the VM; nothing when no daemon runs there."""
+    """A command on a host, which asks the one that has the VM; nothing when no daemon runs there."""
     loops = cluster.loops(on)
     if loops is None or loops.views.spec_record(Kind.VIRTUAL_MACHINE, vm) is None:
         return
@@ -143,7 +142,7 @@ def ask_the_desk(
     host = cluster.host_of(there) if there else on
     asked = cluster.loops(host)
     if asked is not None:
-        _call(cluster, host, f"vcl snapshot {words}", lambda: ask(asked.snapshots))
+        _call(cluster, host, words, lambda: ask(asked))
 
 
 def ask_to_delete(cluster: SimCluster, on: str, kind: Kind, name: str) -> None:

@@ -11,9 +11,9 @@ from types import MappingProxyType
 from reconciler.sim.world import BadScript
 
 FIELDS = ("runStrategy", "priority")
-DISK = ("called", "pool", "image", "replaces", "source")
+DISK = ("called", "pool", "image", "replaces", "source", "backup")
 """Of a VM's only disk, which it has when `disk` gives its size; `called`: its name; `pool`: empty for the
-default one; `source`: the Image that it is cloned from."""
+default one; `source`: the Image that it is cloned from; `backup`: the one that it is restored from."""
 
 
 def manifest(words: Sequence[str]) -> bytes:
@@ -67,6 +67,8 @@ def _vm(words: list[str]) -> str:
         disk |= {key: given[key] for key in DISK[1:] if key in given}
         if "source" in disk:
             disk["source"] = f"{{image: {disk['source']}}}"
+        if "backup" in disk:
+            disk["source"] = f"{{backup: {{id: {disk.pop('backup')}}}}}"
         disk = {key: value for key, value in disk.items() if value}
         lines += [f"  disks: [{{{', '.join(f'{key}: {value}' for key, value in disk.items())}}}]"]
     return "\n".join(lines) + "\n"

@@ -99,6 +99,8 @@ class SiteCeph:
         self.blocklist = SimBlocklist(fsid=fsid, now=lambda: world.now)
         self.images = _Images(fsid=fsid, fences=self.blocklist)
         self.qemus: list[Qemu] = []
+        self.restored = 0
+        """Images that were made of backups."""
         self.counters: dict[str, int] = {}
         """By the image's identity, what is in it."""
         self.arrived: list[Callable[[Arrival], None]] = []

@@ -30,8 +30,9 @@ from reconciler.resources.errors import (
     StartFailed,
 )
 from reconciler.resources.fencing import FenceOrder, Proof, client_host
-from reconciler.resources.images import RbdName
+from reconciler.resources.images import Content, RbdName, Restored
 from reconciler.resources.infrastructure import PoolType, RbdPool, StoragePoolSpec
+from reconciler.sim.ceph import SimImage
 from reconciler.sim.controller import DummyController
 from reconciler.sim.disks import SimFiles
 from reconciler.sim.fencer import SimCephFencer
@@ -50,7 +51,7 @@ class SiteRbd(SimRbd):
 
     def __init__(self, site: SiteCeph, host: str, pool: str = POOL, *, files: SimFiles | None = None) -> None:
         super().__init__(site.images, pool, files=files)
-        self.revert_seconds = 3.0
+        self.copy_seconds = self.revert_seconds = 3.0
         self._site = site
         self._host = host
 
@@ -61,6 +62,10 @@ class SiteRbd(SimRbd):
         if self._site.bars(self._host):
             raise PoolUnavailable(f"the Ceph pool {self.pool} refuses this host: it is blocklisted")
         await super()._answers(timeout)
+
+    def _make(self, content: Content) -> SimImage:
+        self._site.restored += isinstance(content, Restored)
+        return super()._make(content)
 
     async def take(self, image: str, name: str, progress: Progress) -> None:
         """See SnapshotPool: what guests count is kept with it."""

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from reconciler.resources.kinds import Kind
-from reconciler.sim.scenarios.verbs import ask_the_desk
+from reconciler.sim.scenarios.verbs import ask_where_it_is
 from reconciler.sim.world import World
 from tests.loops.disks.test_accidents import IMAGE
 from tests.loops.people import ROOT, People, pool, vm
@@ -22,7 +22,7 @@ class Templates(People):
         self.save("golden", vm("golden", ROOT))
         self.runs("golden", "/files/golden.root.raw")
         self.save("golden", vm("golden", ROOT, runStrategy="Halted"), wait=10.0)
-        ask_the_desk(self.cluster, "r1", "golden", "create", lambda desk: desk.take("golden", "s"))
+        ask_where_it_is(self.cluster, "r1", "golden", "create", lambda at: at.snapshots.take("golden", "s"))
         world.run_for(10.0)
         self.inode = self.files.get("/files/golden.root.raw").inode
 
@@ -37,7 +37,9 @@ class Templates(People):
     def roll_back(self) -> str:
         """What is said of it."""
         begun = self.world.now
-        ask_the_desk(self.cluster, "r1", "golden", "rollback", lambda desk: desk.roll_back("golden", "s"))
+        ask_where_it_is(
+            self.cluster, "r1", "golden", "rollback", lambda at: at.snapshots.roll_back("golden", "s")
+        )
         self.world.run_for(10.0)
         return "".join(line.text for line in self.world.log.lines if line.at >= begun)
 

@@ -94,6 +94,7 @@ def everything(seed: int, seconds: float, pace: float) -> Plan:
         disks=True,
         stores=True,
         snapshots=True,
+        restores=True,
     )
 
 
@@ -111,6 +112,12 @@ def test_no_accident_of_people_loses_a_disk_or_starts_a_vm_twice(plan: Plan) -> 
     outcome = soak(plan, parse, manual_fencer if plan.machines else None)
     assert outcome.put_back > 0
     assert outcome.well_after <= FENCED_WELL_WITHIN
+
+
+@pytest.mark.slow
+def test_vms_are_backed_up_and_restored_among_faults() -> None:
+    plan = Plan(seed=3, seconds=90.0, density=0.1, pace=1.0, fencing=True, restores=True)
+    assert soak(plan, parse).restored > 0
 
 
 def test_the_same_plan_gives_the_same_run() -> None:
