@@ -8,14 +8,12 @@ from collections.abc import Mapping
 from reconciler.adapters.http_api.node_sockets import NodeSockets, Tunnelling
 from reconciler.adapters.notifications import Couriers
 from reconciler.loops.assembly import Node
-from reconciler.loops.fencing.confirmations import Confirmations
 from reconciler.loops.host.supervisor import Life
 from reconciler.loops.logs.events import EventLog
 from reconciler.loops.logs.notifying import Notifying
 from reconciler.loops.membership.heartbeats import endpoints
 from reconciler.loops.status.liveness import Liveness
 from reconciler.loops.status.status_tree import StatusTreeLoop
-from reconciler.planning.fencing.confirming import Witness
 from reconciler.planning.status.vms import CLUSTER_NAME
 from reconciler.ports.transport import Endpoint
 from reconciler.resources import keys
@@ -23,16 +21,6 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, EventType
 from vcld.config import Config
 from vcld.parts import CLOCK
-
-
-def confirmations(node: Node) -> Confirmations:
-    """By which a person's word reaches the store, with what this node sees as the check of it."""
-
-    def witness() -> Witness:
-        seen = node.membership
-        return Witness(me=node.name, sights=seen.sights(), ran_for=seen.ran_for())
-
-    return Confirmations(node.views, node.writer, CLOCK, node.ports.timers, witness, node.events.record)
 
 
 def status_tree(node: Node, liveness: Liveness) -> StatusTreeLoop:

@@ -56,7 +56,7 @@ from reconciler.resources.membership import NodeHealth
 from reconciler.resources.rebalancing import RebalanceRecord
 from reconciler.resources.records import SchemaRecord, Session
 from vcld.access import https_port, note, secret_of, users_of, way_to
-from vcld.beside import confirmations, notifying, other_nodes, status_tree
+from vcld.beside import notifying, other_nodes, status_tree
 from vcld.config import Config, StoreType
 from vcld.fencing import Fencers, agent_watch, facts_of, keeper_of
 from vcld.homecoming import Homecoming, ShutOut
@@ -409,7 +409,7 @@ class Daemon:
             way=partial(way_to, self._config, node),
             metrics=partial(samples, node, objects, losses),
             members=Members(node.views, node.writer, standing),
-            confirmations=confirmations(node),
+            confirmations=node.confirmations,
             logs=logs,
             disks=node.locks,
             snapshots=node.snapshots,

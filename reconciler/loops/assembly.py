@@ -18,6 +18,7 @@ from reconciler.loops.backups.overdue import OverdueWatch
 from reconciler.loops.backups.scheduled import ScheduledBackups
 from reconciler.loops.disks.keeping import DiskKeeping
 from reconciler.loops.disks.unlocking import DiskLocks
+from reconciler.loops.fencing.confirmations import Confirmations
 from reconciler.loops.fencing.isolation import Hold, Isolation, IsolationContext
 from reconciler.loops.fencing.osds import OsdContext, OsdWatch
 from reconciler.loops.fencing.rejoin import Rejoin, RejoinContext
@@ -46,6 +47,7 @@ from reconciler.loops.store.events import EventRecorder
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.whereabouts import Whereabouts
 from reconciler.loops.store.writer import Writer
+from reconciler.planning.fencing.confirming import Witness
 from reconciler.planning.membership.liveness import heard
 from reconciler.ports.controller import Controller
 from reconciler.resources import keys
@@ -85,6 +87,7 @@ class Node:
     membership: Membership
     elector: Elector
     rejoin: Rejoin
+    confirmations: Confirmations
     departure: Departure
     clients: OwnClients
     isolation: Isolation
@@ -226,6 +229,10 @@ def assemble(
     )
     snapshots = SnapshotDesk(context, agent.turns)
     backups = BackupDesk(context, snapshots, ports.backups)
+
+    def witness() -> Witness:
+        return Witness(me=name, sights=membership.sights(), ran_for=membership.ran_for())
+
     return Node(
         name=name,
         ports=ports,
@@ -251,6 +258,7 @@ def assemble(
         membership=membership,
         elector=elector,
         rejoin=rejoin,
+        confirmations=Confirmations(views, writer, ports.clock, ports.timers, witness, events.record),
         departure=departure,
         clients=OwnClients(views, writer, name, begun, ports.ceph_clients, ports.armed),
         isolation=isolation,

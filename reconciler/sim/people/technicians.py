@@ -6,8 +6,7 @@ from collections.abc import Callable, Coroutine
 from random import Random
 from typing import Any
 
-from reconciler.loops.fencing.confirmations import Confirmations
-from reconciler.planning.fencing.confirming import REFUSES, Witness, Word
+from reconciler.planning.fencing.confirming import REFUSES, Word
 from reconciler.resources import keys
 from reconciler.resources.errors import VclError
 from reconciler.resources.fencing import ConfirmRecord, FenceRecord
@@ -186,11 +185,4 @@ def _saying(
         incident=fence.incident if fence is not None else "",
         boot_id=fence.boot_id if fence is not None else "",
     )
-    seen = loops.membership
-
-    def witness() -> Witness:
-        return Witness(me=loops.name, sights=seen.sights(), ran_for=seen.ran_for())
-
-    ports = loops.ports
-    desk = Confirmations(loops.views, loops.writer, ports.clock, ports.timers, witness, loops.events.record)
-    return lambda _: desk.confirm_down(word, by)
+    return lambda _: loops.confirmations.confirm_down(word, by)

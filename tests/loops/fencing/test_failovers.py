@@ -10,11 +10,9 @@ import pytest
 
 from reconciler.adapters.fencing.manual import ManualFencer
 from reconciler.adapters.host.schema_files import load_schemas
-from reconciler.loops.fencing.confirmations import Confirmations
-from reconciler.planning.fencing.confirming import Witness, Word
+from reconciler.planning.fencing.confirming import Word
 from reconciler.planning.fencing.failover import phase_of
 from reconciler.planning.status.merge import merged_object
-from reconciler.planning.timers import Timers
 from reconciler.ports.fencer import Fencer
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError
@@ -67,15 +65,7 @@ class Site:
         """A person says so on one node."""
         loops = self.cluster.loops(asked)
         assert loops is not None
-
-        def witness() -> Witness:
-            seen = loops.membership
-            return Witness(me=asked, sights=seen.sights(), ran_for=seen.ran_for())
-
-        desk = Confirmations(
-            loops.views, loops.writer, loops.ports.clock, Timers(), witness, loops.events.record
-        )
-        return self.world.call(asked, lambda ports: desk.confirm_down(word, "ann@desk"))
+        return self.world.call(asked, lambda ports: loops.confirmations.confirm_down(word, "ann@desk"))
 
     def shown(self, kind: Kind, name: str) -> Any:
         found = merged_object(self, kind, name)
