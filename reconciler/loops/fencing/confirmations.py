@@ -50,6 +50,10 @@ class Confirmations:
         self._timers = timers
         self._witness = witness
         self._event = event
+        self._since = clock.monotonic()
+        self._begun: dict[str, float] = {}
+        """When each key of a session was seen to change."""
+        views.cache.subscribe(self._note)
 
     async def confirm_down(self, word: Word, by: str) -> ConfirmRecord:
         """Record it. ConflictError says why it is not taken; InvalidInput: a record cannot be read. Raises
@@ -59,7 +63,7 @@ class Confirmations:
             found = await self._views.cache.read([fence, session])
             fencing, known = _read(found.get(fence), FenceRecord), _read(found.get(session), Session)
             owner = self._owner(word.node, known) if fencing is None else machine_of(fencing)
-            witness = replace(self._witness(), owner=owner)
+            witness = replace(self._witness(), owner=owner, session_age=self._age(found.get(session)))
             problem, cure = refusal(word, fencing, known, witness, self._timers)
             if problem:
                 raise ConflictError(problem, cure=cure)
@@ -88,6 +92,15 @@ class Confirmations:
             f"the fencing of '{word.node}' goes on too fast to write into; nothing was recorded",
             cure="look at it again, and confirm if it still waits",
         )
+
+    def _note(self, changed: frozenset[str]) -> None:
+        self._begun |= {key: self._clock.monotonic() for key in changed if key.startswith(keys.SESSIONS)}
+
+    def _age(self, session: KeyValue | None) -> float:
+        """None at all while the copy of the store has another one."""
+        if session is None or session.revision != self._views.cache.revision_of(session.key):
+            return 0.0
+        return self._clock.monotonic() - self._begun.get(session.key, self._since)
 
     def _owner(self, node: str, session: Session | None) -> Machine:
         """The host that is to be down. One without VMs may be confirmed too: its address can be blocklisted

@@ -18,17 +18,21 @@ from reconciler.resources.records import Session
 
 REFUSES = "its host refuses connections, so it is up"
 """Nothing tells which machine it is that refuses them."""
+BEGINS_WITHIN = 20.0
+"""Seconds in which a daemon that has begun a session is heard, or renews its lease, unless it died again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Witness:
     """What the node that is asked sees: of every member, itself (`me`) included, and for how many seconds it
-    has run without a gap. `owner`: the host that has VMs of the node in question, as its claims say."""
+    has run without a gap. `owner`: the host that has VMs of the node in question, as its claims say;
+    `session_age`: seconds for which that node's session is known here."""
 
     me: str
     sights: Sequence[Sight]
     ran_for: float
     owner: Machine | None = None
+    session_age: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,9 +136,9 @@ def _signs_of_life(
     """Everything that speaks against it, one clause each."""
     node = accused.node
     found = ["it is the very node that you ask"] if node == witness.me else []
-    anew = session is not None and session.session > accused.session
+    anew = session is not None and session.session > accused.session and witness.session_age < BEGINS_WITHIN
     if session is not None and anew and not machine_of(session).differs(accused.machine):
-        found.append("its daemon has begun anew since")
+        found.append(f"its daemon has begun anew, perhaps only {witness.session_age:.0f} s ago")
     sight = next((each for each in witness.sights if each.name == node), None)
     if sight is not None and node != witness.me:
         if heard(sight, timers):

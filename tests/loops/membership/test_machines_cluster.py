@@ -154,6 +154,26 @@ def test_a_fenced_host_that_has_ended_its_guests_gives_up_those_on_files_too(sit
     site.until(lambda: site.is_in("r3"), "r3 is let in")
 
 
+def test_a_host_that_boots_once_more_before_it_dies_for_good_can_be_said_to_be_down(site: Site) -> None:
+    r3 = site.world.node("r3")
+    r3.power_off()
+    site.world.run_for(30.0)
+    fenced = site.stored(keys.session("r3"), Session)
+    r3.power_on()
+    site.until(lambda: site.stored(keys.session("r3"), Session) != fenced, "its daemon begins")
+    r3.power_off()
+    with pytest.raises(ConflictError, match="begun anew"):
+        confirm_down(site.cluster, "r1", "r3")
+    site.world.run_for(30.0)
+    assert (site.running(), site.owner()) == ([], "r3")
+
+    confirm_down(site.cluster, "r1", "r3")
+    site.until(site.running, "web runs elsewhere")
+    site.cluster.replace("r3")
+    r3.power_on()
+    site.until(lambda: site.is_in("r3"), "another machine is let in")
+
+
 def test_another_machine_of_a_fenced_name_waits_until_a_person_says_that_the_old_one_is_off(
     site: Site,
 ) -> None:
