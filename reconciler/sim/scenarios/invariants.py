@@ -242,7 +242,8 @@ class Ancestry:
         """How often an older store was put back."""
         self._cluster = cluster
         self._seen: dict[str, dict[str, bytes]] = {name: {} for name in cluster.hosts}
-        self._parents: dict[tuple[str, bytes], bytes | None] = {}
+        self._parents: dict[tuple[str, bytes], set[bytes | None]] = {}
+        """Several, of an old copy that was put back more than once."""
         self._gone: dict[tuple[str, str], bytes] = {}
         self._removed: dict[str, set[bytes]] = {}
         self._overwritten: set[tuple[str, str, bytes]] = set()
@@ -264,7 +265,7 @@ class Ancestry:
             for path, data in files.items():
                 if not keeps_conflict(path) and seen.get(path) is not data:
                     before = seen.get(path, self._gone.get((name, path)))
-                    self._parents.setdefault((path, data), before)
+                    self._parents.setdefault((path, data), {before})
             self._gone.update({(name, path): seen[path] for path in seen if path not in files})
             self._seen[name] = dict(files)
 
@@ -300,14 +301,14 @@ class Ancestry:
         for path, data in backup.items():
             gone = self._gone.get((node, path))
             if path not in there and gone not in (None, data):
-                self._parents[path, data] = gone
+                self._parents.setdefault((path, data), set()).add(gone)
         for path, before in there.items():
             if path not in backup:
                 self._removed.setdefault(path, set()).add(before)
             elif backup[path] != before:
                 if self._had(path, backup[path]):
                     self._old.add((path, backup[path]))
-                self._parents[path, backup[path]] = before
+                self._parents.setdefault((path, backup[path]), set()).add(before)
 
     def begin_anew(self, texts: Mapping[str, bytes]) -> None:
         """The store has these, whatever it had. What the directories have may be newer, also what was an old
@@ -353,7 +354,7 @@ class Ancestry:
         """What users saved and did not overwrite themselves, and that is neither in the history of the store
         nor in a file on the node where it was saved."""
         found = []
-        written_over = {(path, before) for (path, _), before in self._parents.items()}
+        written_over = {(path, before) for (path, _), some in self._parents.items() for before in some}
         for node, path, data in self._authored:
             kept = data in self._cluster.hosts[node].directory.files.values()
             stored = data in self.history.get(path, ())
@@ -363,14 +364,13 @@ class Ancestry:
         return tuple(found)
 
     def _descends(self, path: str, data: bytes, ancestor: bytes) -> bool:
-        known: bytes | None = data
-        met = set()
-        while known is not None and known not in met:
-            met.add(known)
-            known = self._parents.get((path, known))
-            if known == ancestor:
-                return True
-        return False
+        met, last = set[bytes](), {data}
+        while last and ancestor not in met:
+            last = {
+                each for text in last for each in self._parents.get((path, text), ()) if each is not None
+            } - met
+            met |= last
+        return ancestor in met
 
     def _is_ancestor_of_removed(self, path: str, data: bytes) -> bool:
         return any(self._descends(path, gone, data) for gone in sorted(self._removed.get(path, ())))
