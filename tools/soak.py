@@ -30,6 +30,8 @@ from reconciler.testing.confirming import manual_fencer
 def main() -> int:
     """0 when nothing went wrong."""
     chosen = _parser().parse_args()
+    if chosen.stutter and any(getattr(chosen, kind) for kind in {"all", *KINDS} - {"fencing"}):
+        _parser().error("--stutter goes with no other accidents: those may restart VMs")
     began, virtual, runs, failed = time.monotonic(), 0.0, 0, 0
 
     def enough(begun: int) -> bool:
@@ -77,6 +79,9 @@ def _parser() -> argparse.ArgumentParser:
         parser.add_argument(f"--{kind}", action="store_true", help=text)
     parser.add_argument("--all", action="store_true", help=f"all of --{', --'.join(KINDS)}")
     parser.add_argument(
+        "--stutter", action="store_true", help="hosts only swap and lines jitter: no fence, no restart"
+    )
+    parser.add_argument(
         "--shrink", type=float, default=120.0, help="real seconds for making a run that failed shorter (120)"
     )
     parser.add_argument("--only", type=float, nargs="*", help="the accidents that are left of a shrunk run")
@@ -87,6 +92,7 @@ def _parser() -> argparse.ArgumentParser:
 def _plans(chosen: argparse.Namespace) -> Iterator[Plan]:
     first = chosen.seed if chosen.seed is not None else SystemRandom().randrange(1_000_000)
     kinds = {kind: chosen.all or getattr(chosen, kind) for kind in KINDS}
+    kinds["fencing"] |= chosen.stutter
     for seed in count(first):
         yield Plan(
             seed=seed,
@@ -96,6 +102,7 @@ def _plans(chosen: argparse.Namespace) -> Iterator[Plan]:
             pace=chosen.pace,
             only=None if chosen.only is None else tuple(chosen.only),
             gap=chosen.gap,
+            stutter=chosen.stutter,
             **kinds,
         )
 

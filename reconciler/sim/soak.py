@@ -18,9 +18,11 @@ from reconciler.planning.membership.election import settle_seconds
 from reconciler.planning.membership.liveness import ordered
 from reconciler.ports.fencer import Fencer
 from reconciler.resources import keys
+from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Epoch, load
 from reconciler.resources.status import Phase, VmNodeStatus
+from reconciler.sim.guests.guests import Life
 from reconciler.sim.people.archivists import Archivists
 from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
@@ -32,6 +34,7 @@ from reconciler.sim.people.users import VMS, Users
 from reconciler.sim.scenarios.expect import acting, differing, running, stored
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.scenario import readable
+from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME, SiteFencer
@@ -66,7 +69,8 @@ KINDS = {
 class Plan:
     """`seconds` of faults, so many beginning in a second (`density`), and an action of a user every `pace`
     seconds on the average; other people act less often, and machines break for good most rarely. `log_size`:
-    transactions that the store remembers. `only`, `gap`: see Agenda. The others: see KINDS."""
+    transactions that the store remembers. `only`, `gap`: see Agenda. `stutter`, with `fencing` and nothing
+    else: hosts only stutter and nobody edits, so nothing may be fenced or restarted. The others: KINDS."""
 
     seed: int
     nodes: int = 3
@@ -76,6 +80,7 @@ class Plan:
     log_size: int = 200
     only: tuple[float, ...] | None = None
     gap: float = math.inf
+    stutter: bool = False
     fencing: bool = False
     drains: bool = False
     moves: bool = False
@@ -87,7 +92,7 @@ class Plan:
     restores: bool = False
 
     def __str__(self) -> str:
-        flags = [f" --{kind}" for kind in KINDS if getattr(self, kind)]
+        flags = [f" --{kind}" for kind in ("stutter", *KINDS) if getattr(self, kind)]
         if self.only is not None:
             flags += [f" --gap {self.gap:g} --only", *(f" {at}" for at in self.only)]
         return (
@@ -152,15 +157,23 @@ class _Run:
         self._users = Users(self._cluster, self._invariants.files, plan.seed, disks=plan.disks)
         self._technicians = Technicians(self._cluster, plan.seed)
         self._storekeepers = Storekeepers(self._cluster, self._invariants, plan.seed)
+        self._first_runs: dict[str, tuple[str, str]] = {}
 
     def run(self, agenda: Agenda) -> Outcome:
         world, plan = self._world, self._plan
         self._cluster.found()
         self._cluster.save(world.names[0], CLUSTER, cluster_text(POOL_NAME if plan.disks else ""))
         world.power_on()
-        faults = RandomFaults(seed=plan.seed, density=plan.density, seconds=plan.seconds)
+        faults = RandomFaults(
+            seed=plan.seed, density=plan.density, seconds=plan.seconds, stutter=plan.stutter
+        )
         world.faults.play(faults.schedule(world.names, agenda))
-        self._users.begin(agenda, plan.pace)
+        if plan.stutter:
+            for vm in VMS:
+                self._cluster.save(world.names[0], f"{vm}.yaml", virtual_machine(vm, disk="1Gi"))
+            world.always(self._undisturbed)
+        else:
+            self._users.begin(agenda, plan.pace)
         if plan.disks:
             DiskPeople(self._cluster, self._invariants.files, plan.seed).begin(agenda, plan.pace)
         if plan.drains:
@@ -202,6 +215,17 @@ class _Run:
             put_back=self._storekeepers.put_back,
             restored=self._site.restored if self._site is not None else 0,
         )
+
+    def _undisturbed(self) -> None:
+        """Raises InvariantBroken at a false alarm, and at a needless move or restart."""
+        for name in self._cluster.hosts:
+            if stored(self._cluster, keys.fence(name)) is not None:
+                raise InvariantBroken(f"{name} is fenced, and has only stuttered")
+            for guest in self._cluster.guests(name):
+                if guest.life is Life.ALIVE and guest.pause is PauseReason.NONE:
+                    run = name, guest.incarnation
+                    if self._first_runs.setdefault(guest.name, run) != run:
+                        raise InvariantBroken(f"vm {guest.name} was started again on {name} for nothing")
 
     def _wait(self, limit: float, trouble: Callable[[], str]) -> float:
         try:

@@ -16,17 +16,19 @@ SHORTEST = 0.3
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RandomFaults:
     """`density`: how many faults begin in a second on the average. `longest` of one fault, and `seconds`
-    until everything is healed. `str` is the line that makes the same faults again."""
+    until everything is healed. `stutter`: only what load and a bad line do to hosts that are well. `str` is
+    the line that makes the same faults again."""
 
     seed: int
     density: float = 0.3
     seconds: float = 60.0
     longest: float = 20.0
+    stutter: bool = False
 
     def schedule(self, nodes: Sequence[str], agenda: Agenda | None = None) -> tuple[Fault, ...]:
         """The faults for these nodes, by time; the last one heals everything."""
         random, agenda = Random(f"{self.seed}/faults"), agenda or Agenda(self.seconds)
-        kinds = [kind for kind, least in _KINDS if len(nodes) >= least]
+        kinds = [kind for kind, least in (_STUTTERS if self.stutter else _KINDS) if len(nodes) >= least]
         found: list[Fault] = []
         for at in agenda.moments(random, self.density):
             lasts = min(SHORTEST + random.expovariate(1 / 4.0), self.longest)
@@ -134,6 +136,34 @@ def _drift(random: Random, nodes: Sequence[str], lasts: float) -> _Episode:
     return [(0, f"drift {node} {random.choice((0.95, 0.999, 1.001, 1.05)):g}"), (lasts, f"drift {node} 1")]
 
 
+def _swapping(random: Random, nodes: Sequence[str], lasts: float) -> _Episode:
+    """The daemon gets the processor for moments only; its kernel goes on answering."""
+    node, at, found = _one(random, nodes), 0.0, _Episode()
+    while at < lasts:
+        stands = random.uniform(0.05, 2.5)
+        found += [(at, f"pause {node}"), (at + stands, f"resume {node}")]
+        at += stands + random.uniform(0.02, 0.5)
+    return found
+
+
+def _jitter(random: Random, nodes: Sequence[str], lasts: float) -> _Episode:
+    node, jitter = _one(random, nodes), random.random()
+    late = [(0.0, f"delay {node} {other} 0.05 {jitter:.3f}") for other in nodes if other != node]
+    return [*late, (lasts, f"heal-network {node}")]
+
+
+def _slow_store(random: Random, nodes: Sequence[str], lasts: float) -> _Episode:
+    node = random.choice((_one(random, nodes), ""))
+    return [(0, f"store-stall {node}"), (min(lasts, random.uniform(0.1, 2.0)), f"store-heal {node}")]
+
+
+_STUTTERS: tuple[tuple[_Kind, int], ...] = (
+    (_swapping, 1),
+    (_jitter, 2),
+    (_slow_store, 1),
+    (_jump, 1),
+    (_drift, 1),
+)
 _KINDS: tuple[tuple[_Kind, int], ...] = (
     (_cut, 2),
     (_one_way, 2),

@@ -120,6 +120,10 @@ def test_vms_are_backed_up_and_restored_among_faults() -> None:
     assert soak(plan, parse).restored > 0
 
 
+def test_hosts_that_swap_on_lines_that_jitter_are_not_fenced_and_keep_their_guests() -> None:
+    assert soak(Plan(seed=1, seconds=120.0, stutter=True, fencing=True), parse).writes > 1000
+
+
 def test_the_same_plan_gives_the_same_run() -> None:
     plan = Plan(seed=51, seconds=30.0)
     assert soak(plan, parse) == soak(plan, parse)
