@@ -1,7 +1,7 @@
 """How long a VM is gone when its host loses power, in the lab: by hand, as root.
 
     .venv/bin/python benchmarks/failover.py [--runs 20] [--case separate ...] [--victim worker|master|both]
-                                            [--json FILE] [--fresh]
+                                            [--json FILE] [--fresh] [--peer]
 
 Power cut of the VM's host until the guest prints its first line on another one, with its boot: some 2.4 s,
 emulated, with QEMU's plain CPU (`maximum`, which vcl takes under emulation by itself, needs 0.9 s more).
@@ -14,8 +14,8 @@ vcld tells of a node's OSDs no more than three times in ten minutes. Cases:
     defaults        Ceph on the nodes, at its own settings, without markOsdsDown
 
 The steps are those that the failover's record tells, in seconds since the node's last sign of life (up to
-half a second before the cut). Pacemaker 2.1.5 with VirtualDomain, and a dummy fence that succeeds at once,
-took 12.6 to 14.9 s in such a lab with the same guest.
+half a second before the cut). With --peer, Pacemaker takes each lab over afterwards, for as many cuts
+(failover_peer.py); vcl is to need half of its time at most.
 """
 
 from __future__ import annotations
@@ -34,9 +34,10 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+import failover_peer
+
 ROOT = Path(__file__).resolve().parents[1]
 LOOK = 0.02
-PACEMAKER = "Pacemaker 2.1.5, dummy fence: 12.6-14.9 s"
 VM = "bench"
 LINE = "vcl-guest: starts"
 CUTS = 3
@@ -98,20 +99,22 @@ class Case:
 
 
 CASES = (
-    Case(name="separate", layout="separate", median=9.0, worst=12.0),
-    Case(name="recommended", layout="hyperconverged", mark=True, median=20.0),
-    Case(name="proof", layout="hyperconverged", mark=True, proof=True, median=12.0),
+    Case(name="separate", layout="separate", median=6.0, worst=7.0),
+    Case(name="recommended", layout="hyperconverged", mark=True, median=9.0),
+    Case(name="proof", layout="hyperconverged", mark=True, proof=True, median=9.0),
     Case(name="defaults", layout="hyperconverged", ceph="defaults", median=40.0),
 )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
-    """One cut: `seconds` until the first line; `steps`: when each was done, since the last sign of life."""
+    """One cut: `seconds` until the first line; `steps`: when each was done, since the last sign of life;
+    `peer`: it was Pacemaker's."""
 
     victim: str
     seconds: float
     steps: dict[str, float] = field(default_factory=dict)
+    peer: bool = False
 
 
 def main() -> None:
@@ -125,13 +128,13 @@ def main() -> None:
             for victim in ("worker", "master") if given.victim == "both" else (given.victim,):
                 most = 1 if given.fresh else CUTS if case.mark else given.runs
                 runs: list[Run] = []
-                while left := given.runs - len(runs):
-                    runs += measure(cluster, case, victim, min(most, left), guest)
+                while left := given.runs - sum(not run.peer for run in runs):
+                    runs += measure(cluster, case, victim, min(most, left), guest, peer=given.peer)
                 report(case, victim, runs)
                 found.append({"case": case.name, "victim": victim, "runs": [asdict(run) for run in runs]})
                 if given.json:
                     Path(given.json).write_text(json.dumps(found, indent=1) + "\n")
-    print(f"for comparison: {PACEMAKER}; load average now {os.getloadavg()[0]:.1f}")
+    print(f"load average now {os.getloadavg()[0]:.1f}")
 
 
 def _arguments() -> argparse.Namespace:
@@ -144,12 +147,17 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument(
         "--fresh", action="store_true", help="a lab for each run, instead of the node's return"
     )
+    parser.add_argument("--peer", action="store_true", help="Pacemaker too, in the same labs")
     given = parser.parse_args()
+    if given.peer and (missing := failover_peer.missing()):
+        parser.error(f"--peer needs {', '.join(missing)}; see benchmarks/failover_peer.py")
     given.case = given.case or names
     return given
 
 
-def measure(cluster: Any, case: Case, victim: str, runs: int, guest: tuple[Path, Path]) -> list[Run]:
+def measure(
+    cluster: Any, case: Case, victim: str, runs: int, guest: tuple[Path, Path], *, peer: bool
+) -> list[Run]:
     """That many cuts in one lab."""
     home = "r1" if victim == "master" else "r3"
     with tempfile.TemporaryDirectory(prefix="vcl-plugs-") as plugs:
@@ -168,7 +176,13 @@ def measure(cluster: Any, case: Case, victim: str, runs: int, guest: tuple[Path,
                 wait(lambda: lab.nodes["r1"].master() == "r1", "r1 is master")
                 open_nodes(lab, case, Path(plugs), closed=set(lab.nodes) - {home})
                 lab.nodes["r1"].save("bench.yaml", manifests(case, guest))
-                return [one(lab, home, Path(plugs), case, last=number == runs - 1) for number in range(runs)]
+                last = -1 if peer else runs - 1
+                found = [one(lab, home, Path(plugs), case, last=number == last) for number in range(runs)]
+                if peer:
+                    at_home(lab, home, case, Path(plugs))
+                    with lab.audit.caught():  # Ceph is not told that the dead host's client is gone
+                        found += of_pacemaker(lab, home, victim, runs)
+                return found
         finally:
             os.environ["PATH"] = before
 
@@ -198,17 +212,9 @@ def open_nodes(lab: Any, case: Case, plugs: Path, closed: set[str]) -> None:
 def one(lab: Any, home: str, plugs: Path, case: Case, *, last: bool) -> Run:
     """A cut of the VM's host, which is switched on again unless this is the `last` run."""
     at_home(lab, home, case, plugs)
-    time.sleep(5.0 + random.random())
     others = [name for name in lab.nodes if name != home]
-    for name in others:
-        lab.nodes[name].console_log(VM).unlink(missing_ok=True)
-    if why := lab.storage.objection([home]):
-        sys.exit(f"error: {why}")
     before = {each["metadata"]["name"] for each in failovers(lab, others[0])}
-    began = time.monotonic()
-    lab.nodes[home].host.power_cut()
-    wait(lambda: any(LINE in text for text in printed(lab, others)), "the guest boots elsewhere")
-    seconds = time.monotonic() - began
+    seconds = cut(lab, home)
     record: dict[str, Any] = {}
     wait(lambda: record.update(fresh(lab, others[0], before)) or "Running" in steps(record), "it is told")
     found = Run(victim=home, seconds=round(seconds, 2), steps=steps(record))
@@ -217,6 +223,39 @@ def one(lab: Any, home: str, plugs: Path, case: Case, *, last: bool) -> Run:
         plug.unlink()
     if not last:
         lab.fault.power_on(home)
+    return found
+
+
+def cut(lab: Any, home: str) -> float:
+    """The power of that host, soon; seconds from then until the guest's first line elsewhere."""
+    time.sleep(5.0 + random.random())
+    others = [name for name in lab.nodes if name != home]
+    for name in others:
+        lab.nodes[name].console_log(VM).unlink(missing_ok=True)
+    if why := lab.storage.objection([home]):
+        sys.exit(f"error: {why}")
+    began = time.monotonic()
+    lab.nodes[home].host.power_cut()
+    wait(lambda: any(LINE in text for text in printed(lab, others)), "the guest boots elsewhere")
+    return time.monotonic() - began
+
+
+def of_pacemaker(lab: Any, home: str, victim: str, runs: int) -> list[Run]:
+    """That many cuts with it in vcl's place."""
+    peer, found = failover_peer.Pacemaker(lab, VM, home), []
+    peer.take_over()
+    for _ in range(runs):
+        master = wait(peer.master, "Pacemaker has all nodes")
+        wait(lambda: not lab.storage.objection(["r1"]), "Ceph is complete")
+        home = master if victim == "master" else max(set(lab.nodes) - {master})
+        node = lab.nodes[home]
+        if not node.qemus(VM):
+            node.console_log(VM).unlink(missing_ok=True)
+        peer.run_on(home)
+        wait(lambda node=node: node.qemus(VM) and LINE in node.console(VM), f"it runs on {home}")
+        found.append(Run(victim=home, seconds=round(cut(lab, home), 2), peer=True))
+        print(f"  Pacemaker {home}: {found[-1].seconds:.2f} s", flush=True)
+        peer.start(home)
     return found
 
 
@@ -268,21 +307,28 @@ def printed(lab: Any, names: Iterable[str]) -> list[str]:
     return [lab.nodes[name].console(VM) for name in names]
 
 
-def wait(holds: Callable[[], object], what: str, seconds: float = 180.0) -> None:
+def wait(holds: Callable[[], object], what: str, seconds: float = 180.0) -> Any:
     deadline = time.monotonic() + seconds
-    while not holds():
+    while not (found := holds()):
         if time.monotonic() > deadline:
             raise TimeoutError(f"not within {seconds:.0f} s: {what}")
         time.sleep(LOOK)
+    return found
 
 
 def report(case: Case, victim: str, runs: list[Run]) -> None:
-    values = sorted(run.seconds for run in runs)
+    values = sorted(run.seconds for run in runs if not run.peer)
     middle, worst = statistics.median(values), values[-1]
     verdict = "ok" if middle <= case.median and worst <= case.worst else "MISSED"
     limits = f"limits {case.median:g}" + (f"/{case.worst:g}" if case.worst < float("inf") else "")
     print(f"{case.name}, {victim}: median {middle:.1f}  worst {worst:.1f} s, {limits}: {verdict}")
-    print(f"  {len(values)} runs: {' '.join(f'{value:.1f}' for value in values)}; {PACEMAKER}")
+    print(f"  {len(values)} runs: {' '.join(f'{value:.1f}' for value in values)}")
+    if theirs := [run.seconds for run in runs if run.peer]:
+        share = middle / statistics.median(theirs)
+        print(
+            f"  Pacemaker: median {statistics.median(theirs):.1f}  worst {max(theirs):.1f} s; "
+            f"vcl takes {share:.2f} of that, limit 0.5: {'ok' if share <= 0.5 else 'MISSED'}"
+        )
     names: list[str] = []
     for run in runs:
         names += [name for name in run.steps if name not in names]
