@@ -1,17 +1,21 @@
 """Accidents at random on real parts: `make chaos MINUTES=30`; SEED=N has the same ones again.
 
-Three machines with real Ceph, libvirt and QEMU; guests that count on their disks, people who stop, start and
-edit them, and a clerk on each machine. Meanwhile the lab's audit looks for two writers. In the end all is
-mended: each VM runs once, its disk has every count that was ever told, written by one boot after the other,
-and there is an order of calls that explains all that the store has answered to the clerks.
+Three machines with real Ceph, libvirt and QEMU; guests that count on their disks, people who stop, start,
+migrate and apply them, and a clerk on each machine. Meanwhile the lab's audit looks for two writers. In the
+end all is mended: each VM runs once, its disk has every count that was ever told, written by one boot after
+the other, and there is an order of calls that explains all that the store has answered to the clerks.
+
+Only every other VM is migrated: the audit has to let the images of those be open on two hosts.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import signal
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 from random import Random, SystemRandom
@@ -39,6 +43,7 @@ class Chaos:
         self._proof = proof
         self._fault = proof.fault
         self._vms = vms
+        self.movers = vms[::2]
         self._random = Random(SEED)
 
     def accident(self) -> None:
@@ -46,6 +51,8 @@ class Chaos:
         name = self._random.choice(list(self._proof.nodes))
         what, begin = self._random.choice(self._accidents(name))
         lasts = self._random.uniform(0.5, LONGEST)
+        self._vcl("mover", "migrate", self._random.choice(self.movers))
+        time.sleep(self._random.uniform(0.5, 4.0))  # it strikes in any of their stages
         print(f"{time.monotonic():.0f}: {what} for {lasts:.1f} s", flush=True)
         begin()
         ends = time.monotonic() + lasts
@@ -80,15 +87,31 @@ class Chaos:
         ]
 
     def _person(self) -> None:
-        """Asks any host that is on. Whether it works does not matter: that may be cut off, or stand still."""
-        vm, name = self._random.choice(self._vms), self._random.choice(list(self._proof.nodes))
-        words = self._random.choice(
-            (["stop", vm], ["start", vm], ["restart", vm], ["label", "vm", vm, "a=b"])
+        vm, mover = self._random.choice(self._vms), self._random.choice(self.movers)
+        edited = self._proof.lab.dir / f"{vm}.yaml"
+        text = (self._proof.nodes["r1"].manifests / edited.name).read_text()
+        edited.write_text(re.sub(r"memory: \d+Mi", f"memory: {self._random.choice((128, 160))}Mi", text))
+        commands = (
+            *([verb, vm] for verb in ("stop", "start", "start", "restart")),
+            ["label", "vm", vm, "a=b"],
+            ["apply", "-f", str(edited)],
+            ["migrate", mover],
+            ["migrate", mover, "--cancel"],
         )
-        host = self._proof.nodes[name].host
+        self._vcl("person", *self._random.choice(commands))
+
+    def _vcl(self, who: str, *words: str) -> None:
+        """On any host that is on. Whether it works does not matter: that may be cut off, or stand still."""
+        host = self._proof.nodes[self._random.choice(list(self._proof.nodes))].host
         if host.on():
-            print(f"    vcl {' '.join(words)} on {name}", flush=True)
-            host.spawn("person", "vcl", *words)
+            print(f"    vcl {' '.join(words)} on {host.name}", flush=True)
+            host.spawn(who, "vcl", *words)
+
+
+def told(proof: Any, vm: str) -> Counter[int]:
+    """How often it has told of each count, on whichever host. One that the disk has lost is told again."""
+    consoles = (node.console(vm) for node in proof.nodes.values())
+    return Counter(int(count) for text in consoles for count in re.findall(r"vcl-guest: tick (\d+)\n", text))
 
 
 def test_nothing_is_lost_and_nothing_runs_twice(proof: Any) -> None:
@@ -98,23 +121,38 @@ def test_nothing_is_lost_and_nothing_runs_twice(proof: Any) -> None:
     proof.spread({vm: nodes[number % len(nodes)] for number, vm in enumerate(vms)})
     chaos, ends, accidents = Chaos(proof, vms), time.monotonic() + 60 * MINUTES, 0
     chaos.clerks()
-    while time.monotonic() < ends:
-        chaos.accident()
-        accidents += 1
-    proof.settle()
-    for node in proof.nodes.values():
-        node.host.end("clerk", signal.SIGKILL)
+    with proof.lab.audit.handing_over(*(f"{vm}.data" for vm in chaos.movers)):
+        while time.monotonic() < ends:
+            chaos.accident()
+            accidents += 1
+        proof.settle()
+        for node in proof.nodes.values():
+            for name in ("clerk", "person", "mover"):
+                node.host.end(name, signal.SIGKILL)
+        proof.nodes[proof.master()].vcl("start", *vms)
+        all_count_once(proof, vms)
     calls, trouble = clerk.told(node.host.log("clerk").read_text() for node in proof.nodes.values())
     assert not trouble, trouble
-    proof.nodes[proof.master()].vcl("start", *vms)
-    try:
-        proof.count(*vms)
-    except BaseException:
-        for node in proof.nodes.values():
-            for vm in vms:
-                print(f"--- the end of {vm}'s console on {node.name}\n{node.console(vm)[-600:]}")
-        raise
+    proof.lab.audit.looked()
     for vm in vms:
-        proof.sound(vm)
+        assert [count for count, times in told(proof, vm).items() if times > 1] == [], vm
+        (proof.written_in_turn if vm in chaos.movers else proof.sound)(vm)
     boots = sum(len(proof.boots(vm)) for vm in vms)
-    print(f"{accidents} accidents, {boots} boots, {calls} calls of the store in order")
+    moved = sum(node.host.log("vcld").read_text().count(": Migrated: ") for node in proof.nodes.values())
+    print(f"{accidents} accidents, {boots} boots, {moved} migrations, {calls} calls of the store in order")
+
+
+def all_count_once(proof: Any, vms: list[str]) -> None:
+    """Wait until each counts on, in one process."""
+    for vm, before in {vm: max(told(proof, vm)) for vm in vms}.items():
+
+        def counts(vm: str = vm, before: int = before) -> bool:
+            return max(told(proof, vm)) > before + 3 and len(proof.homes(vm)) == 1
+
+        try:
+            proof.until(counts, f"{vm} counts on")
+        except BaseException:
+            print(proof.nodes["r1"].vcl("describe", "vm", vm, check=False).stdout)
+            for node in proof.nodes.values():
+                print(f"--- the end of {vm}'s console on {node.name}\n{node.console(vm)[-600:]}")
+            raise

@@ -202,6 +202,10 @@ class Proofs(Watched):
             # A boot may have ended after its first write, and before it could print it.
             assert before.number < after.number, (before, after)
             assert before.last <= after.found <= before.last + after.number - before.number, (before, after)
+        self.written_in_turn(vm, copies)
+
+    def written_in_turn(self, vm: str, copies: int = 1) -> None:
+        """That without the consoles, which do not tell of which boot a guest is that was migrated to them."""
         assert cluster.foreign(cluster.records(self.lab.storage.content(f"{vm}.data"))) == ()
         assert len(self.homes(vm)) == copies, self.homes(vm)
         assert self.lab.audit.findings() == []
