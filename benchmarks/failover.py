@@ -42,6 +42,8 @@ VM = "bench"
 LINE = "vcl-guest: starts"
 CUTS = 3
 """In one lab, of a host whose OSDs are reported down: a fourth within ten minutes would not be."""
+GOALS = {"Intent": 4.0, "Fence": 3.8, "Released": 3.7, "Claimed": 3.6, "Running": 2.8}
+"""Seconds before the first line at which these steps have to be done, for a case to keep its median."""
 MANIFESTS = """\
 apiVersion: vcl/v1
 kind: StoragePool
@@ -78,6 +80,8 @@ while IFS='=' read -r key value; do
   case "$key" in action) action=$value ;; plug) plug=$value ;; esac
 done
 case "$action" in
+  metadata) actions=$(printf '<action name="%s"/>' off status reboot)
+    echo "<resource-agent><actions>$actions</actions></resource-agent>" ;;
   off) echo off > "$plug" ;;
   status) [ "$(cat "$plug" 2> /dev/null)" = off ] && exit 2; exit 0 ;;
   *) exit 1 ;;
@@ -219,6 +223,8 @@ def one(lab: Any, home: str, plugs: Path, case: Case, *, last: bool) -> Run:
     wait(lambda: record.update(fresh(lab, others[0], before)) or "Running" in steps(record), "it is told")
     found = Run(victim=home, seconds=round(seconds, 2), steps=steps(record))
     print(f"  {case.name} {home}: {seconds:.2f} s  {found.steps}", flush=True)
+    if case.proof and not (plugs / home).exists():
+        print("    the fence agent was not asked: Ceph did not stall, or vcld refuses the agent")
     for plug in plugs.glob("r?"):
         plug.unlink()
     if not last:
@@ -334,7 +340,8 @@ def report(case: Case, victim: str, runs: list[Run]) -> None:
         names += [name for name in run.steps if name not in names]
     for name in names:
         at = [run.steps[name] for run in runs if name in run.steps]
-        print(f"  {name:<12} median {statistics.median(at):5.2f}  worst {max(at):5.2f}", flush=True)
+        goal = f"  goal {case.median - GOALS[name]:5.2f}" if name in GOALS else ""
+        print(f"  {name:<12} median {statistics.median(at):5.2f}  worst {max(at):5.2f}{goal}", flush=True)
 
 
 def _load(name: str, path: Path) -> Any:
