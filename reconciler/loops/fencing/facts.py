@@ -246,7 +246,7 @@ class FactReader:
             return None
         return silence_of(
             sight.heard,
-            sight.lease_age,
+            sight.lease_age + sight.unwatched,
             audible=audible,
             ran_for=self._given.membership.ran_for(),
             cause=record.cause if record is not None else None,

@@ -33,6 +33,8 @@ class _Observed:
     lease: NodeLease | None = None
     lease_text: bytes | None = None
     lease_changed_at: float | None = None
+    unwatched: float = 0.0
+    """Seconds by which its lease may be older than `lease_changed_at` says."""
     eligible_since: float | None = None
     falls: deque[float] = field(default_factory=deque)
     unanswered: float = 0.0
@@ -76,10 +78,11 @@ class Observations:
         for observed in self._observed.values():
             if observed.lease_changed_at is not None and missed > 0:
                 observed.lease_changed_at = min(began, observed.lease_changed_at + missed)
+                observed.unwatched += missed
         if self._read_first_at is None:
             self._read_first_at = began
         for name, value in sorted(found.items()):
-            self._read(name, value, began)
+            self._read(name, value, began, unseen if missed else 0.0)
         self.leases_read_at = began
 
     def tick(self, now: float) -> None:
@@ -143,6 +146,7 @@ class Observations:
             heartbeat=observed.heartbeat,
             lease=observed.lease,
             lease_age=self._lease_age(observed),
+            unwatched=observed.unwatched,
             refused=refused,
             connected=connected,
             eligible_for=0.0 if since is None else now - since,
@@ -158,7 +162,7 @@ class Observations:
         changed = observed.lease_changed_at
         return self.leases_read_at - (changed if changed is not None else self._read_first_at)
 
-    def _read(self, name: str, value: bytes, began: float) -> None:
+    def _read(self, name: str, value: bytes, began: float, unwatched: float) -> None:
         observed = self._observed[name]
         if value == observed.lease_text:
             return
@@ -172,7 +176,7 @@ class Observations:
         # After an older store was put back, a new machine of the name begins below the last one's numbers.
         anew = before is None or before.boot_id != lease.boot_id
         if anew or (before and (lease.session, lease.renewals) > (before.session, before.renewals)):
-            observed.lease, observed.lease_changed_at = lease, began
+            observed.lease, observed.lease_changed_at, observed.unwatched = lease, began, unwatched
             if lease.stopped:
                 _fall(observed, began)
 

@@ -41,6 +41,8 @@ class Sight:
     applicant: Applicant | None = None
     unanswered: float | None = None
     outage: float = 0.0
+    unwatched: float = 0.0
+    """What `lease_age` leaves out because the store did not answer: for people, never for a verdict."""
 
 
 class Standing(StrEnum):

@@ -114,6 +114,21 @@ def world() -> Iterator[World]:
         yield made
 
 
+@pytest.mark.parametrize("later", [0.0, 0.25, 0.5, 0.75])
+def test_the_time_in_which_ceph_stalled_is_part_of_the_failover(world: World, later: float) -> None:
+    """As when the host had OSDs; its last lease is read before the stall, or after it."""
+    site = Site(world)
+    world.run_for(later)
+    world.node("r3").power_off()
+    world.storage.stall()
+    world.run_for(10.0)
+    world.storage.heal()
+    took = 10.0 + world.run_until(site.complete, 60.0)
+    assert site.shown(Kind.FAILOVER, site.failovers()[0].incident)["seconds"]["running"] == pytest.approx(
+        took, abs=1.0
+    )
+
+
 def test_a_dead_node_s_failover_has_every_line_and_outlives_the_return(world: World) -> None:
     site = Site(world)
     victim = next(node for node in ("r2", "r3") if site.on(node))
