@@ -179,6 +179,15 @@ def proof(formed: Any) -> Iterator[Any]:
 
 
 @pytest.fixture
+def patient(proof: Any) -> Iterator[Any]:
+    """`proof` in which nobody is fenced, however slow the machine is."""
+    proof.retime({**watched.TIMERS, "leaseSilent": watched.PATIENCE})
+    proof.settle()
+    yield proof
+    proof.retime(watched.TIMERS)
+
+
+@pytest.fixture
 def begun(proof: Any) -> Iterator[Any]:
     """`migrating.begin`, and its Cluster is taken away at the end."""
     yield functools.partial(migrating.begin, proof)

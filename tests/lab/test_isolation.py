@@ -6,26 +6,15 @@ Real vcld, Ceph, libvirt and QEMU; the short cut with a patient judge, all else 
 
 from __future__ import annotations
 
-import sys
 import time
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 pytestmark = [pytest.mark.ceph, pytest.mark.libvirt, pytest.mark.slow]
 
-TIMERS = sys.modules["vcl_lab_watched"].TIMERS
 SHORT_CUT = 5.0
 """Seconds; longer than `isolation`, and than the usual `leaseSilent`."""
-
-
-@pytest.fixture
-def patient(formed: Any) -> Iterator[Any]:
-    formed.retime({**TIMERS, "leaseSilent": 10})
-    formed.settle()
-    yield formed
-    formed.retime(TIMERS)
 
 
 def paused(proof: Any, node: str) -> bool:
@@ -75,15 +64,16 @@ def test_a_node_that_was_fenced_while_cut_off_ends_its_guests_first_and_comes_ba
     proof.end("web", "more")
 
 
-def test_all_guests_are_paused_though_each_pause_waits_for_a_write_that_hangs(proof: Any) -> None:
-    """They are more than the threads that vcld has for other calls of libvirt."""
+def test_many_guests_are_paused_though_their_writes_hang_and_their_host_comes_back(proof: Any) -> None:
+    """They are more than the threads that vcld has for other calls of libvirt, and than its workers."""
     home, vms = proof.workers()[0], [f"busy{number}" for number in range(14)]
     proof.spread(dict.fromkeys(vms, home), memory="32Mi")
     assert not proof.nodes[home].stand_still(*vms)
-    proof.fault.freeze("ceph")  # so nobody is fenced, and no VM has to start elsewhere
+    proof.fault.freeze("ceph")  # so nobody is fenced before they are looked at
     proof.fault.cut(home)
     proof.until(lambda: proof.nodes[home].stand_still(*vms), "all its guests are paused", 60.0)
-    proof.fault.mend(home)
+    proof.fault.thaw("ceph")
+    proof.until(lambda: proof.fenced() == [home], "it is fenced")
     proof.retire(*vms)
 
 

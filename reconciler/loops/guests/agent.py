@@ -100,7 +100,8 @@ class Agent:
         self._tpms = Tpms(context)
         self._actions = Actions(context, self._disks, self._clients, self._keys, self._tpms, self._queue.add)
         self._inventory: dict[str, dict[str, Observed]] = {}
-        self._busy = 0
+        self._acting: set[str] = set()
+        """VMs to which something is being done. A look does nothing, and may wait long for the storage."""
         self._looked: dict[str, tuple[object, ...]] = {}
         self.turns = Turns(self._queue.add)
         self.foreign: tuple[ForeignDomain, ...] = ()
@@ -177,7 +178,7 @@ class Agent:
         """Whether it is certain that nothing of this cluster runs here, nor is about to: every controller was
         asked, each VM that this node may have run is proven gone, and no call is under way."""
         context = self._context
-        timeout = context.deadlines.observe
+        timeout, calm = context.deadlines.observe, self._is_calm()
         try:
             self.left = ()
             for controller in context.controllers.values():
@@ -197,8 +198,12 @@ class Agent:
         except ControllerUnavailable as error:
             log.info("not known to be empty: %s", error)
             return False
+        return calm and self._is_calm()
+
+    def _is_calm(self) -> bool:
+        """Whether nothing is under way that could make a guest, or write to an image."""
         states = self._states.values()
-        return not (self._busy or self.migrations.calling) and not any(
+        return not (self._acting or self.turns.under_way or self.migrations.calling) and not any(
             s.task is not None or s.memory.create_unknown for s in states
         )
 
@@ -248,11 +253,9 @@ class Agent:
     async def _work(self) -> None:
         while True:
             name = await self._queue.get()
-            self._busy += 1
             try:
                 await self._reconcile(name)
             finally:
-                self._busy -= 1
                 self._queue.done(name)
 
     async def _reconcile(self, name: str) -> None:
@@ -285,10 +288,14 @@ class Agent:
                 return
             decision = decide(replace(job.view, memory=state.memory))
             if decision.step is not Step.WAIT:
-                # A guest that stands still does not wait for the telling, unless that takes longer.
-                if decision.step is not Step.RESUME or state.unknown_count:
-                    await self._report(job, decision)
-                await self._act(job, decision)
+                self._acting.add(name)
+                try:
+                    # A guest that stands still does not wait for the telling, unless that takes longer.
+                    if decision.step is not Step.RESUME or state.unknown_count:
+                        await self._report(job, decision)
+                    await self._act(job, decision)
+                finally:
+                    self._acting.remove(name)
                 continue
             await self._rest(job, decision)
             return

@@ -26,6 +26,8 @@ class Turns:
     def __init__(self, wake: Callable[[str], None]) -> None:
         self._wake = wake
         self._asked: dict[str, list[_Asked]] = {}
+        self.under_way: set[str] = set()
+        """The VMs whose turn it is."""
 
     async def take(self, vm: str, work: Callable[[Job], Awaitable[T]]) -> T:
         """What `work` gives. Raises VclError as it does, and ConflictError for a VM that is not here."""
@@ -39,6 +41,7 @@ class Turns:
         for asked in self._asked.pop(vm, ()):
             if asked.done.done():
                 continue  # nobody waits any more
+            self.under_way.add(vm)
             try:
                 job = await look()
                 if job is None:
@@ -50,4 +53,5 @@ class Turns:
                 if not asked.done.done():
                     asked.done.set_exception(error)
             finally:
+                self.under_way.remove(vm)
                 asked.done.cancel()

@@ -101,6 +101,8 @@ class SiteCeph:
         self.qemus: list[Qemu] = []
         self.restored = 0
         """Images that were made of backups."""
+        self.refusal_seconds = 0.0
+        """How long a blocklisted host waits to be told so: each of its calls needs a new connection."""
         self.counters: dict[str, int] = {}
         """By the image's identity, what is in it."""
         self.arrived: list[Callable[[Arrival], None]] = []

@@ -1,7 +1,7 @@
 """A host's ways to the world's Ceph: its storage pool, its fencer, and its QEMUs as clients.
 
 Invariant: nothing here answers a host whose way to Ceph is cut or stalled; it learns that by its deadline. A
-blocklisted host's monitors answer, and its OSDs refuse it at once.
+blocklisted host's monitors answer, and its OSDs refuse it.
 """
 
 from __future__ import annotations
@@ -60,6 +60,7 @@ class SiteRbd(SimRbd):
             await asyncio.sleep(timeout)
             raise PoolUnavailable(f"the Ceph pool {self.pool} did not answer within {timeout:g} s")
         if self._site.bars(self._host):
+            await asyncio.sleep(self._site.refusal_seconds)
             raise PoolUnavailable(f"the Ceph pool {self.pool} refuses this host: it is blocklisted")
         await super()._answers(timeout)
 

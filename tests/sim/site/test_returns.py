@@ -1,0 +1,24 @@
+"""A fenced host comes back while its daemon still works on what it had."""
+
+from __future__ import annotations
+
+from reconciler.sim.scenarios.writing import virtual_machine
+from reconciler.sim.world import World
+from tests.sim.site.site import Site
+
+
+def test_a_host_with_many_vms_comes_back_though_a_look_at_one_of_them_is_always_under_way() -> None:
+    with World(seed=3) as world:
+        site = Site(world)
+        for number in range(30):
+            site.cluster.save("r1", f"vm{number}.yaml", virtual_machine(f"vm{number}", disk="1Gi"))
+        world.run_until(lambda: len(site.ceph.counters) == 31, 60.0, "all count")
+        assert len(site.on("r3")) > 8
+        site.ceph.refusal_seconds = 3.0
+        world.network.isolate("r3")
+        world.storage.cut("r3")
+        world.run_until(lambda: site.ceph.bars("r3"), 30.0, "it is fenced")
+        world.network.heal()
+        world.storage.heal("r3")
+        world.run_until(lambda: site.record("r3") is None, 30.0, "it takes work again")
+        assert not site.ceph.bars("r3")
