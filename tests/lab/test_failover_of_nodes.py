@@ -81,18 +81,18 @@ def test_nothing_starts_where_no_majority_is_and_all_goes_on_when_one_returns(pr
     proof.retire("left", "gone", "back")
 
 
-def test_the_lock_that_a_crashed_host_left_keeps_nobody_from_starting(proof: Any) -> None:
-    """It is back before anybody has missed it."""
-    proof.run("locked", "r3")
-    (dead,) = proof.clients("locked")
-    proof.fault.power_cut("r3")
-    before = proof.last("locked")
-    proof.fault.power_on("r3")
-    proof.until(lambda: proof.last("locked").number > before.number, "it boots again")
-    assert proof.last("locked").found >= before.last
-    assert dead in proof.blocklist()
-    assert proof.clients("locked") != [dead]
-    proof.retire("locked")
+def test_the_lock_that_a_crashed_host_left_keeps_nobody_from_starting(patient: Any) -> None:
+    """It is back before anybody has missed it: the return from a fence would take its old clients off the
+    blocklist again."""
+    patient.run("locked", "r3")
+    (dead,) = patient.clients("locked")
+    patient.fault.power_cut("r3")
+    before = patient.last("locked")
+    patient.fault.power_on("r3")
+    assert patient.restarts("locked", before, on="r3").found >= before.last
+    assert dead in patient.blocklist()
+    assert patient.clients("locked") != [dead]
+    patient.retire("locked")
 
 
 def test_a_node_in_maintenance_is_left_in_order_and_its_vms_come_back_when_asked(proof: Any) -> None:

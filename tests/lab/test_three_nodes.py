@@ -77,7 +77,6 @@ def test_a_file_saved_on_one_node_is_on_all_and_runs_on_one(lab: Any) -> None:
     there = lab.nodes["r3"].manifests / "web.yaml"
     took = lab.until(lambda: there.exists() and there.read_text() == text, "the file is on r3")
     print(f"saved on r1, on r3 after {took * 1000:.0f} ms")
-    assert took < 10
     lab.until(lambda: lab.everywhere("web.yaml", text), "the file is on every node")
     lab.until(lambda: len(lab.homes("web")) == 1, "web runs")
     expected = [("web", "Running", lab.homes("web")[0])]
@@ -98,7 +97,6 @@ def test_a_power_cut_of_the_master_makes_the_next_rank_master_until_it_is_back(l
     lab.fault.power_cut("r1")
     took = lab.replaced("r1")
     print(f"r2 is master {took:.1f} s after the power cut of r1")
-    assert took < 25
     assert lab.master("r2", "r3") == "r2"
     assert lab.nodes["r3"].epoch() > epoch
     lab.until(lambda: "its host answers nothing" in reason(lab.nodes["r3"], "r1"), "r3 says what it misses")

@@ -7,7 +7,6 @@ import os
 import re
 import signal
 import threading
-import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -202,11 +201,11 @@ async def test_a_frozen_libvirtd_stops_no_event_loop_and_eats_no_threads(
     await controller.lifecycle.inventory(timeout=20)
     libvirtd.freeze()
     threads = threading.active_count()
-    started = time.monotonic()
-    calls = [controller.lifecycle.observe(f"vm-{n}", timeout=0.5) for n in range(200)]
-    answers = await asyncio.gather(*calls, return_exceptions=True)
-    assert all(isinstance(answer, ControllerUnavailable) for answer in answers)
-    assert time.monotonic() - started < 5, "all of them give up near their own deadline"
+    calls = [asyncio.ensure_future(controller.lifecycle.observe(f"vm-{n}", timeout=0.5)) for n in range(200)]
+    await asyncio.sleep(0)  # each has set its deadline, and timers come in their order however late
+    _, waiting = await asyncio.wait(calls, timeout=1.5)
+    assert not waiting, "each gives up at its own deadline"
+    assert all(isinstance(call.exception(), ControllerUnavailable) for call in calls)
     assert threading.active_count() <= threads + 12
     libvirtd.thaw()
     assert await _listed(controller) == ()

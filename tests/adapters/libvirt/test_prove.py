@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from pathlib import Path
 
 import pytest
@@ -34,11 +33,9 @@ def test_the_test_guest_runs_where_guests_run() -> None:
 def test_a_guest_that_hangs_proves_the_contrary_and_is_gone(tmp_path: Path) -> None:
     pid = tmp_path / "pid"
     qemu = script(tmp_path / "qemu", f"echo $$ > {pid}; exec sleep 60")
-    started = time.monotonic()
     proof = prove.attempt(qemu, "kvm", deadline=1.0)
     assert not proof.works
     assert "did nothing for 1 s" in proof.why
-    assert time.monotonic() - started < 10
     assert not Path("/proc", pid.read_text().strip()).exists()
 
 

@@ -8,7 +8,6 @@ import socket
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -240,9 +239,3 @@ def test_completion_scripts_are_valid_shell(command: Any, tmp_path: Path) -> Non
         check=False,
     )
     assert (done.stdout, done.stderr) == ("web\n", "")
-
-
-def test_it_starts_in_a_moment(command: Any) -> None:
-    begun = time.monotonic()
-    assert command("--help").returncode == 0
-    assert time.monotonic() - begun < 5

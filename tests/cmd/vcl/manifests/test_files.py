@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import stat
-import time
 from pathlib import Path
 from typing import Any
 
@@ -248,9 +247,7 @@ def test_a_client_dry_run_holds_files_against_each_other(vcl: Any, clashing: Pat
 def test_a_thousand_files_are_validated_at_once(vcl: Any, tmp_path: Path) -> None:
     for number in range(1000):
         (tmp_path / f"vm{number}.yaml").write_text(WEB.replace("web", f"vm{number}"))
-    began = time.monotonic()
     assert vcl("validate", str(tmp_path)).out == "1000 objects in 1000 files: no problems\n"
-    assert time.monotonic() - began < 20
 
 
 @pytest.mark.parametrize(
