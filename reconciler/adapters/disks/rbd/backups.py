@@ -12,10 +12,8 @@ from contextlib import AbstractContextManager
 from functools import partial
 from typing import Any
 
-import rbd
-
 from reconciler.adapters.disks.rbd.errors import ceph_errors
-from reconciler.adapters.disks.rbd.images import Images
+from reconciler.adapters.disks.rbd.images import Images, open_at
 from reconciler.planning.backups.changes import Change
 
 _WINDOW = 4 << 30
@@ -89,7 +87,7 @@ def snapshot_source(images: Images, image: str, snapshot: str) -> Iterator[RbdSn
     errors = _errors(images, f"{image}@{snapshot}")
     with images.context() as context:
         with errors():
-            opened = rbd.Image(context, image, snapshot=snapshot, read_only=True)
+            opened = open_at(context, image, snapshot)
         with contextlib.closing(opened):
             with errors():
                 found = RbdSnapshotSource(opened, images.describe(image, opened).identity, snapshot, errors)

@@ -136,7 +136,7 @@ class Images:
         template's size. Raises ImageMissing, and ImageInUse when somebody may write to the template."""
         image, _, snapshot = template.image.partition("@")
         with self.cluster.pool(template.pool, template.namespace) as parents, self._answers(template.spec):
-            with rbd.Image(parents, image, snapshot=snapshot or None, read_only=True) as opened:
+            with open_at(parents, image, snapshot) as opened:
                 size, base = int(opened.size()), snapshot or None
                 if base is None:
                     self.refuse_writers(template.spec, opened)
@@ -275,6 +275,19 @@ class Images:
         found = _who(opened, self.cluster.own_entity())
         if found:
             raise ImageInUse(f"the image '{image}' is held: {found[0].description}", cure="stop that first")
+
+
+def open_at(context: Any, image: str, snapshot: str) -> Any:
+    """An image, open for reading at a snapshot, or as it is without one. The caller closes it.
+
+    librbd (seen with 16.2) says that a snapshot is open from a callback that touches the image once more
+    afterwards: closing it at once aborts the process now and then. Callbacks run in a row, so that one is
+    over when a later one has run.
+    """
+    opened = rbd.Image(context, image, snapshot=snapshot or None, read_only=True)
+    if snapshot:
+        context.aio_stat("rbd_directory", lambda *_: None).wait_for_complete_and_cb()
+    return opened
 
 
 def _who(opened: Any, own: str) -> tuple[Holder, ...]:

@@ -10,11 +10,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
-import rbd
-
 from reconciler.adapters.disks.files import Source
 from reconciler.adapters.disks.qemu_img import QemuImg
 from reconciler.adapters.disks.rbd.copying import Extent
+from reconciler.adapters.disks.rbd.images import open_at
 from reconciler.adapters.disks.rbd.nbd import NbdReader
 from reconciler.adapters.host.subprocesses import run
 from reconciler.resources.errors import DiskError, ImageInvalid
@@ -88,7 +87,7 @@ def image_source(context: Any, image: str) -> tuple[Any, OpenSource]:
     """An RBD image, or a snapshot (IMAGE@SNAPSHOT), open (the caller closes it), and what is in it. Blocks.
     Raises rbd.Error."""
     name, _, snapshot = image.partition("@")
-    opened = rbd.Image(context, name, snapshot=snapshot or None, read_only=True)
+    opened = open_at(context, name, snapshot)
     try:
         size = int(opened.size())
         found: list[tuple[int, int, bool]] = []
