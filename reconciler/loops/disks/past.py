@@ -41,7 +41,12 @@ async def past_of(
         return Past(place=place, volume=volume, still=still)
     if info is not None:
         return past
+    vm = context.views.vm(record.metadata.name)
+    if disk.name == NVRAM and vm is not None and any(each.replaces for each in vm.disks):
+        return Past(volume=None if volume is not None and volume.trashed else volume)  # answered with that
     others = [*_under_other_names(context, record, disk), *await _in_other_pools(context, pool, image)]
+    if volume is None or not volume.trashed:
+        others += _purged(context, image)
     return Past(volume=volume, others=tuple(dict.fromkeys(others)))
 
 
@@ -83,6 +88,15 @@ def _recorded(context: NodeContext, vm: str, uid: str) -> list[DiskPlace]:
     places = context.views.places(vm, uid) or {}
     data = (place for disk, place in sorted(places.items()) if disk != NVRAM and place.iso is None)
     return [place for place in data if place.identity]
+
+
+def _purged(context: NodeContext, image: str) -> Iterable[Old]:
+    """Images of the same name in any pool's trash: a pool may have two names, or have been the default."""
+    for pool in sorted(context.pools.all()):
+        stone = context.views.record(keys.volume(pool, image), VolumeRecord)
+        if stone is not None and stone.trashed:
+            whose = f"in the trash since VM '{stone.vm}' was purged; to get it back: {stone.restore}"
+            yield Old(whose=whose, pool=pool, image=image)
 
 
 async def _in_other_pools(context: NodeContext, pool: str, image: str) -> list[Old]:

@@ -17,7 +17,7 @@ from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import name_key, pool_of, require_pool
 from reconciler.planning.disks.purging import Others, spared
 from reconciler.resources import keys
-from reconciler.resources.errors import HasClones
+from reconciler.resources.errors import DiskError, HasClones
 from reconciler.resources.images import ImageInfo
 from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.kinds import Kind
@@ -114,8 +114,19 @@ class Purge:
             made = volume is not None and volume.uid == meta.uid and volume.made_by_vcl
         await record_layers(context, pool)
         base = views.record(keys.base(info.identity), BaseRecord)
-        why = spared((pool, name), info.path, others, base, made=made)
+        places = {
+            (each, name) for each in sorted(backends) if each == pool or await self._has(each, name, info)
+        }
+        why = spared(places, info.path, others, base, made=made)
         return _Image(pool=pool, name=name, info=info, volume=volume, why=why)
+
+    async def _has(self, pool: str, name: str, info: ImageInfo) -> bool:
+        """Whether another pool may be the image's under another name; one that is away may."""
+        try:
+            found = await self._context.pools.all()[pool].inspect(name, timeout=self._context.deadlines.disk)
+        except DiskError:
+            return True
+        return found is not None and found.identity == info.identity
 
     def _others(self, record: SpecRecord) -> Others:
         views, me = self._context.views, record.metadata.name

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass
 
 from reconciler.planning.disks.preparing import pool_of
@@ -20,16 +20,18 @@ class Others:
     default_pool: str
 
 
-def spared(place: tuple[str, str], path: str, others: Others, base: BaseRecord | None, *, made: bool) -> str:
-    """Why an image, by pool and name and by its path, is kept; empty when it goes. `made`: for the VM that is
-    purged."""
+def spared(
+    places: Set[tuple[str, str]], path: str, others: Others, base: BaseRecord | None, *, made: bool
+) -> str:
+    """Why an image is kept; empty when it goes. `places`: its pool and name, for each name of that pool.
+    `made`: for the VM that is purged."""
     if not made:
         return "it was there before this VM, which only used it"
-    names = [f"VM '{name}'" for name in _named_by(place, path, others)]
+    names = [f"VM '{name}'" for name in _named_by(places, path, others)]
     names += [
         f"Image '{name}'"
         for name, spec in sorted(others.images.items())
-        if spec.path == path or (spec.pool or others.default_pool, spec.image or name) == place
+        if spec.path == path or (spec.pool or others.default_pool, spec.image or name) in places
     ]
     if names:
         return f"{' and '.join(names)} name{'s' if len(names) == 1 else ''} it"
@@ -38,13 +40,13 @@ def spared(place: tuple[str, str], path: str, others: Others, base: BaseRecord |
     return ""
 
 
-def _named_by(place: tuple[str, str], path: str, others: Others) -> Iterable[str]:
+def _named_by(places: Set[tuple[str, str]], path: str, others: Others) -> Iterable[str]:
     for name, vm in sorted(others.vms.items()):
         disks = {(pool_of(disk, others.default_pool), disk.image_name(name)) for disk in vm.disks}
         sources = {disk.source.clone for disk in vm.disks if disk.source is not None and disk.source.clone}
         copied = {(each.pool or others.default_pool, each.image) for each in sources}
         own = vm.domain_xml is not None and path.removeprefix("rbd:") in vm.domain_xml
-        if place in disks or place in copied or own:
+        if places & (disks | copied) or own:
             yield name
 
 

@@ -34,7 +34,8 @@ class Past:
 
     `place`: the disk's record; `still`: the image that it names, None when that is gone, or not known
     (`unknown` says why). `others`: images that the VM, or the one that its file defined before, had under
-    other names, and those of the same name in other pools. `volume`: the record of the image's name.
+    other names, and those of the same name in other pools and their trash. `volume`: the record of the
+    image's name.
     """
 
     place: DiskPlace | None = None
@@ -91,7 +92,7 @@ def refuse_loss(disk: Disk, pool: str, image: str, past: Past) -> None:
     meant may be elsewhere."""
     here = where(pool, image)
     stone = past.volume if past.volume is not None and past.volume.trashed else None
-    if stone is not None and disk.replaces != here:
+    if stone is not None and disk.replaces not in {here, *(old.where for old in past.others)}:
         raise DiskInQuestion(
             f"disk '{disk.name}': {here} went into the trash with VM '{stone.vm}' on {stone.trashed}",
             cure=f"to get it back: {stone.restore}; for a new one, write `replaces: {here}` in the disk",

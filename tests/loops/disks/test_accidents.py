@@ -171,6 +171,30 @@ def test_who_names_a_purged_image_is_told_where_it_went_and_gets_no_blank_one(pe
     people.runs("next", "/files/data.raw")
 
 
+def test_an_image_stays_that_is_named_by_another_name_of_its_pool(people: People) -> None:
+    people.save("again", pool("again", "/files"))
+    people.save("old", vm("old", DATA))
+    people.runs("old", "/files/data.raw")
+    people.save("next", vm("next", DATA.replace("pool: files", "pool: again"), runStrategy="Halted"))
+    people.delete("old")
+    assert "kept files/data: VM 'next' names it" in people.events("old")
+    assert people.files.trashed == []
+
+
+@pytest.mark.parametrize("path", ["/files", "/other"], ids=["another name of it", "another pool"])
+def test_who_names_a_purged_image_without_its_pool_is_told_where_it_went(people: People, path: str) -> None:
+    people.save("other", pool("other", path))
+    people.save("old", vm("old", DATA))
+    people.runs("old", "/files/data.raw")
+    people.delete("old")
+    people.save("cluster", default_pool("other"))
+    people.save("next", vm("next", "{name: data, size: 1Gi, image: data}"))
+    asked = people.says("next", "may be in files/data (in the trash since VM 'old' was purged")
+    assert "mv -n /files/.trash/data.raw.1 /files/data.raw" in asked
+    people.save("next", vm("next", "{name: data, size: 1Gi, image: data, replaces: files/data}"))
+    people.runs("next", f"{path}/data.raw")
+
+
 IMAGE = "apiVersion: vcl/v1\nkind: Image\nmetadata: {name: golden}\nspec: {pool: files, image: golden.root}\n"
 
 

@@ -336,6 +336,15 @@ async def test_uefi_variables_are_an_image_in_the_pool_and_are_never_made_twice(
     )
 
 
+async def test_a_vm_that_gives_up_its_purged_disk_gets_new_uefi_variables_too(node: SimNode) -> None:
+    await node.apply("web", {**SMALL, "firmware": "uefi", "deletionPolicy": "Delete", "disks": [DISK]})
+    await node.until(lambda: node.phase("web") == "Running")
+    await node.delete("web")
+    await node.until(lambda: node.views.vm("web") is None)
+    await node.apply("web", {**SMALL, "firmware": "uefi", "disks": [{**DISK, "replaces": "ceph/web.root"}]})
+    await node.until(lambda: node.phase("web") == "Running")
+
+
 async def test_uefi_variables_are_never_taken_for_a_disk_nor_a_disk_for_them(
     world: World, node: SimNode
 ) -> None:

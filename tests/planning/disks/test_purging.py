@@ -14,7 +14,7 @@ def vm(*disks, domain_xml=None):
 
 def why(*, made=True, base=None, vms=None, images=None):
     others = Others(vms=vms or {}, images=images or {}, default_pool="files")
-    return spared(("files", "data"), "/files/data.raw", others, base, made=made)
+    return spared({("files", "data"), ("again", "data")}, "/files/data.raw", others, base, made=made)
 
 
 def test_it_goes_when_nobody_else_needs_it():
@@ -29,10 +29,11 @@ def test_what_was_there_before_stays():
     "other",
     [
         vm(Disk(name="data", image="data")),
+        vm(Disk(name="data", pool="again", image="data")),
         vm(Disk(name="copy", source=DiskSource(clone=CloneSource(image="data")))),
         vm(domain_xml="<domain><disk><source file='/files/data.raw'/></disk></domain>"),
     ],
-    ids=["as a disk", "to copy it", "in its own XML"],
+    ids=["as a disk", "by another name of the pool", "to copy it", "in its own XML"],
 )
 def test_what_another_vm_names_stays(other):
     assert why(vms={"next": other}) == "VM 'next' names it"

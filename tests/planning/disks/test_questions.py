@@ -104,3 +104,7 @@ def test_a_purged_image_is_told_of_and_not_made_anew():
     with pytest.raises(DiskInQuestion, match=r"went into the trash with VM 'old' on 2026-02-01.*mv A B"):
         plan(Past(volume=stone))
     assert isinstance(plan(Past(volume=stone), disk=replace(ROOT, replaces="fast/web.root")), Make)
+    both = Past(volume=stone, others=(Old(whose="of the same name", pool="slow", image="web.root"),))
+    with pytest.raises(DiskInQuestion, match=r"`replaces: slow/web\.root`"):
+        plan(both, disk=replace(ROOT, replaces="fast/web.root"))
+    assert isinstance(plan(both, disk=replace(ROOT, replaces="slow/web.root")), Make)
