@@ -207,7 +207,7 @@ class GuestWire:
         copy = replace(
             here,
             node=job.target,
-            incarnation=f"{here.incarnation}>{job.target}",
+            incarnation=f"{here.incarnation}>{job.target}@{self.site.now(job.target)!r}",
             arrival=Arrival.INCOMING,
             pause=PauseReason.MIGRATION,
             ends=None,

@@ -7,13 +7,15 @@ from random import Random
 from typing import Any
 
 from reconciler.planning.fencing.confirming import REFUSES, Word
+from reconciler.planning.migration.steps import hosts_of
+from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
 from reconciler.resources.errors import VclError
 from reconciler.resources.fencing import ConfirmRecord, FenceRecord
 from reconciler.resources.membership import Member
-from reconciler.resources.records import Session, load
+from reconciler.resources.records import Claim, Session, load
 from reconciler.sim.scenarios.expect import stored
-from reconciler.sim.scenarios.verbs import ask_to_forget
+from reconciler.sim.scenarios.verbs import ask_of_node, ask_to_forget
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import Agenda, NodePorts
 
@@ -148,6 +150,8 @@ class Technicians:
         if len(others) <= len(cluster.world.storage.cluster.list(keys.MEMBERS).items) // 2:
             if waiting:
                 self._pass_for_the_old_one(waiting[0])
+            for name in self._wrong_names():
+                self._call_back(name.removesuffix(WRONG))
             return
         for host in waiting:
             self._say_down(host, others[0], cluster.world.node(host).power_on)
@@ -155,6 +159,25 @@ class Technicians:
             if cluster.hosts[name.removesuffix(WRONG)].node != name:
                 self._say_down(name, others[0], lambda: None)
                 ask_to_forget(cluster, others[0], name)
+
+    def _call_back(self, host: str) -> None:
+        """A host that waits because it has VMs under its wrong name, and is missed for a majority, gets that
+        name again until they are moved away, as its daemon says."""
+        cluster, wrong = self._cluster, host + WRONG
+        value = stored(cluster, keys.member(wrong))
+        applicant = load(Member, value).applicant if value is not None else None
+        if applicant is not None and applicant.node == cluster.hosts[host].node and not cluster.loops(host):
+            self._call(host, wrong)
+            self._drain(host)
+
+    def _drain(self, host: str) -> None:
+        cluster, wrong = self._cluster, host + WRONG
+        claims = (load(Claim, item.value) for item in cluster.world.storage.cluster.list(keys.CLAIMS).items)
+        if any(wrong in hosts_of(claim) for claim in claims):
+            ask_of_node(cluster, host, NodeVerb.DRAIN, wrong)
+            cluster.world.schedule.call_later(PAUSE, self._drain, host)
+        else:
+            self._call(host, host)
 
     def _pass_for_the_old_one(self, host: str) -> None:
         value = stored(self._cluster, keys.session(host))
