@@ -1,5 +1,5 @@
 """What people do to pools and images: another default pool, a template that is started or loses its manifest,
-a VM that is deleted with its disks."""
+a VM that is renamed, or deleted with its disks, two that name one image, a file that is half there."""
 
 from __future__ import annotations
 
@@ -28,6 +28,12 @@ IMAGE_FILE = f"{BASE}-image.yaml"
 """The node on which it is removed has no such file until no VM needs the Image; the others do."""
 CLONES = ("g", "h")
 """VMs whose disks are built on it."""
+RENAMED = ("i", "j")
+"""The names of one VM, in the file of the first."""
+HEIRS = ("k", "l")
+"""VMs that name the same image."""
+PAIR = ("m", "n")
+"""VMs in one file, which is called as the first."""
 
 
 def cluster_text(pool: str = "", note: str = "") -> bytes:
@@ -60,8 +66,12 @@ class DiskPeople:
             self._stop_template,
             self._clone,
             self._purge,
+            self._rename,
+            self._inherit,
+            self._purge_heir,
+            self._copy_half,
         )
-        agenda.now_and_then(self._random, 3 * pace, lambda: self._act(self._random.choice(acts)))
+        agenda.now_and_then(self._random, 2 * pace, lambda: self._act(self._random.choice(acts)))
 
     def _furnish(self) -> None:
         cluster, first = self._cluster, min(self._cluster.hosts)
@@ -119,10 +129,41 @@ class DiskPeople:
         text = virtual_machine(vm, note=self._note(), disk="1Gi", pool=FILES, source=BASE)
         self._save(node, _path(vm), text)
 
-    def _purge(self, node: str) -> None:
-        vm = self._random.choice((*VMS, *CLONES, BASE, BASE))
+    def _purge(self, node: str, vms: tuple[str, ...] = (*VMS, *CLONES, BASE, BASE)) -> None:
+        vm = self._random.choice(vms)
         self._files.deleted(_path(vm))
         ask_to_delete(self._cluster, node, Kind.VIRTUAL_MACHINE, vm)
+
+    def _small(self, vm: str, **fields: str) -> bytes:
+        return virtual_machine(vm, note=self._note(), memory="64Mi", disk="1Gi", **fields)
+
+    def _rename(self, node: str) -> None:
+        """Now and then they say what is to become of the other name's image."""
+        name, before = self._random.sample(RENAMED, 2)
+        said = self._random.choice(
+            ({}, {}, {"image": f"{before}.root"}, {"replaces": f"{POOL_NAME}/{before}.root"})
+        )
+        self._save(node, _path(RENAMED[0]), self._small(name, **said))
+
+    def _inherit(self, node: str) -> None:
+        """By either name of its pool, or by none."""
+        vm, pool = self._random.choice(HEIRS), self._random.choice((POOL_NAME, OTHER_NAME, ""))
+        said = self._random.choice(({}, {"replaces": f"{pool or POOL_NAME}/data"}))
+        self._save(node, _path(vm), self._small(vm, pool=pool, image="data", **said))
+
+    def _purge_heir(self, node: str) -> None:
+        self._purge(node, HEIRS)
+
+    def _copy_half(self, node: str) -> None:
+        """A copy ends after the first document, or anywhere, and is made again later."""
+        text = self._pair()
+        anywhere = self._random.randrange(text.index(b"apiVersion"), len(text))
+        self._save(node, _path(PAIR[0]), text[: self._random.choice((text.index(b"---"), anywhere))])
+        wait = self._random.uniform(1.0, 20.0)
+        self._cluster.world.schedule.call_later(wait, lambda: self._save(node, _path(PAIR[0]), self._pair()))
+
+    def _pair(self) -> bytes:
+        return b"---\n".join(self._small(vm, deletionPolicy="Delete") for vm in PAIR)
 
 
 def _path(vm: str) -> str:

@@ -1,8 +1,9 @@
 """Whether a VM that has run ever gets a new image in place of one that it had (SAFETY rule 21), by what the
 store accepts: the record of a disk comes before its image.
 
-Judged by the manifest, not by the code that decides: an image that the VM had is still one of its disks, or
-given up by name.
+Judged by the manifest, not by the code that decides: an image that the VM had, under its former name too, is
+still one of its disks, or given up by name. A new disk that is called as a purged image gives up one (rule
+23).
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import Any
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace
-from reconciler.resources.records import SpecRecord, load
+from reconciler.resources.records import SpecRecord, VolumeRecord, load
 from reconciler.resources.transactions import Txn
 
 SPECS = keys.spec(Kind.VIRTUAL_MACHINE, "")
@@ -27,6 +28,7 @@ class DiskAudit:
     def __init__(self, read: Read) -> None:
         self.broken: list[str] = []
         self._read = read
+        self._disks: set[str] = set()
 
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
@@ -35,16 +37,25 @@ class DiskAudit:
                 continue
             place = load(DiskPlace, put.value)
             if not place.identity:  # it is about to be made
-                self._judge(keys.owner_of(put.key), place)
+                self._judge(keys.owner_of(put.key), place, first=put.key not in self._disks)
+            self._disks.add(put.key)
 
-    def _judge(self, uid: str, new: DiskPlace) -> None:
+    def _judge(self, uid: str, new: DiskPlace, *, first: bool) -> None:
+        """`first`: the disk had no record before."""
         records = (load(SpecRecord, value) for value in self._read(SPECS).values())
-        spec = next((record.spec for record in records if record.metadata.uid == uid), {})
-        for value in self._read(keys.places(uid)).values():
-            old = load(DiskPlace, value)
-            had = old.identity and not old.left and old.where != new.where
-            if had and not any(_settles(disk, old) for disk in spec.get("disks", ())):
-                self.broken.append(f"{uid} gets the new image {new.where}, and had {old.where}")
+        record = next((record for record in records if record.metadata.uid == uid), None)
+        disks = record.spec.get("disks", ()) if record is not None else ()
+        unasked = first and not any("replaces" in disk for disk in disks)
+        former = record.instead if record is not None and unasked else None
+        for owner in (uid, former.uid) if former is not None else (uid,):
+            for value in self._read(keys.places(owner)).values():
+                old = load(DiskPlace, value)
+                had = old.identity and not old.left and old.where != new.where
+                if had and not any(_settles(disk, old) for disk in disks):
+                    self.broken.append(f"{uid} gets the new image {new.where}, and had {old.where}")
+        for key, value in self._read(keys.VOLUMES).items():
+            if unasked and key.endswith(f"/{new.image}") and load(VolumeRecord, value).trashed:
+                self.broken.append(f"{uid} gets the new image {new.where}, and {key} is in the trash")
 
 
 def _settles(disk: Mapping[str, Any], old: DiskPlace) -> bool:
