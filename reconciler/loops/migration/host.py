@@ -298,7 +298,7 @@ class MigrationHost:
             kept.result = CallResult.SUCCEEDED
         except (MigrationFailed, MigrationRefused, NotFound) as error:
             log.warning("vm %s: its migration failed: %s", order.guest.name, error)
-            kept.result, kept.obstacle = CallResult.FAILED, error.message
+            kept.result, kept.obstacle = CallResult.FAILED, str(error)
         except VclError as error:
             log.warning("vm %s: how its migration ended is not known: %s", order.guest.name, error)
             kept.obstacle = error.message
@@ -359,7 +359,7 @@ class MigrationHost:
         try:
             kept.offer = await here.migrator.offer(here.guest, timeout=self._context.deadlines.act)
         except MigrationRefused as error:
-            kept.obstacle = error.message
+            kept.obstacle = str(error)
 
     async def _door(self, here: _Here, kept: _Kept) -> bool:
         """Open it, or shut it, as the record says; whether it is open."""
@@ -380,7 +380,7 @@ class MigrationHost:
                 kept.opened = here
                 kept.door = await here.migrator.let_in(here.guest, other.offer, timeout=timeout)
             except (MigrationRefused, StartFailed) as error:
-                kept.obstacle = error.message
+                kept.obstacle = str(error)
                 return False
         return True
 

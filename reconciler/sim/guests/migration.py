@@ -90,7 +90,8 @@ class DummyMigrator(DummyLifecycle):
             self._wire.abort(self._host, guest.name)
             raise ControllerUnavailable(f"'{guest.name}' was not migrated within {timeout:g} s") from error
         if job.failure:
-            raise MigrationFailed(f"'{guest.name}' could not be migrated to {order.door}: {job.failure}")
+            why = f"'{guest.name}' could not be migrated to {order.door}: {job.failure}"
+            raise MigrationFailed(why, cure="ask again")
 
     async def job(self, guest: Who, *, timeout: float) -> Progress | None:
         """See Migrator."""

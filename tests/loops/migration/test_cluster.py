@@ -165,6 +165,7 @@ def test_wherever_the_hypervisor_breaks_off_the_guest_goes_on(lab: Lab, stage: S
     lab.migrate()
     ended = lab.until_ended()
     assert ended.phase is MigrationPhase.FAILED
+    assert "; ask again; " in ended.message, "the hypervisor's cure reaches whoever has asked"
     assert "goes on where it was" in ended.message
     lab.until_counting()
     assert lab.claim().node == lab.source
@@ -229,7 +230,7 @@ def test_a_guest_keeps_its_memory_while_vcld_is_restarted_on_a_host(lab: Lab, wh
     assert ended.phase is MigrationPhase.SUCCEEDED, ended.message
     lab.until_counting()
     (after,) = (guest.incarnation for guest in lab.cluster.guests(lab.target) if guest.life is Life.ALIVE)
-    assert after == f"{before}>{lab.target}"
+    assert after.startswith(f"{before}>{lab.target}@")
 
 
 WRITES = 18
