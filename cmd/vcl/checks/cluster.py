@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from reconciler.resources.errors import VclError
-from vcl.checks import ceph, mesh
+from vcl.checks import ceph, mesh, migration
 from vcl.checks.machine import Daemon, Finding, Level, Machine
 from vcl.host import here
 from vcl.host.node_config import NodeConfig, read_config
@@ -50,6 +50,7 @@ def cluster(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
             yield from ceph.findings(machine, config, diagnosis, pools)
     if config.clustered:
         yield from mesh.findings(machine, vcld, config)
+        yield from migration.listening(machine, config)
     if config.clustered and diagnosis is not None:
         yield from mesh.peers(machine, config, diagnosis)
 

@@ -106,13 +106,17 @@ def libvirt(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     yield Finding(check="libvirt", level=Level.OK, message=lines[0].strip() if lines else "libvirt answers")
 
 
+def is_split(machine: Machine) -> bool:
+    """Whether systemd is to run the daemons that libvirtd is split into: as Fedora has them, and whoever has
+    no libvirtd enabled. Either shuts the other out."""
+    whole = machine.run(["systemctl", "is-enabled", "libvirtd.service"])
+    return machine.exists(SPLIT) and (whole is None or whole.text.strip() != "enabled")
+
+
 def _starting(machine: Machine) -> str:
-    """The one libvirtd, or the daemons that it is split into: as Fedora has them, and whoever has no libvirtd
-    enabled. Either shuts the other out."""
     if not machine.systemd:
         return "rc-service libvirtd start; rc-update add libvirtd default"
-    whole = machine.run(["systemctl", "is-enabled", "libvirtd.service"])
-    if machine.exists(SPLIT) and (whole is None or whole.text.strip() != "enabled"):
+    if is_split(machine):
         return "systemctl enable --now virt{qemu,network,nodedev,secret}d.socket"
     return "systemctl enable --now libvirtd"
 

@@ -117,6 +117,7 @@ def test_qemus_own_words_are_left_over() -> None:
             "internal error: QEMU: qemu-system-x86_64: load of migration failed: Invalid argument",
             "upgrade QEMU",
         ),
+        ("unable to connect to server at '10.0.0.2:16509': Connection refused", "`vcl doctor migration`"),
         ("operation aborted: migration out job: canceled by client", ""),
     ],
 )

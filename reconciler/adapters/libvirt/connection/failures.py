@@ -161,6 +161,11 @@ _REFUSALS = (
 )
 _NOT_MIGRATED = (
     (
+        r"unable to connect to server|authentication failed",
+        "libvirt on the target has to listen, and let this host in: `vcl doctor migration` there, and "
+        "docs/migration.md#setting-it-up",
+    ),
+    (
         r"match specification: extra features: ht$",
         "QEMU 10 reports this feature otherwise than earlier ones: install a libvirt there that knows it, or "
         "restart the VM (vcl stop, vcl start)",

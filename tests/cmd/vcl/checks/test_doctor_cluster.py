@@ -99,7 +99,7 @@ def test_a_node_that_is_well_has_no_findings(well: Machine) -> None:
     assert bad(well) == []
     assert {finding.check for finding in found(well)} >= {
         *("config", "ceph", "ceph-space", "ceph-health", "ceph-pool", "ceph-rights", "ceph-settings"),
-        *("mesh-secret", "mesh-certificate", "mesh-port", "peers"),
+        *("mesh-secret", "mesh-certificate", "mesh-port", "peers", "migration"),
     }
 
 
@@ -260,7 +260,9 @@ def test_a_port_that_is_taken_is_found_while_vcld_does_not_run(well: Machine) ->
 
 
 def test_a_daemon_whose_port_does_not_answer_is_found(well: Machine) -> None:
-    machine = replace(well, dial=lambda address, port: REFUSED if address == "10.0.0.1" else "")
+    machine = replace(
+        well, dial=lambda address, port: REFUSED if (address, port) == ("10.0.0.1", 7480) else ""
+    )
     assert only(machine).message == "vcld runs, but nobody answers on 10.0.0.1:7480: refused"
 
 
@@ -320,3 +322,31 @@ def test_rbd_clients_that_are_told_no_time_take_the_monitors(well: Machine) -> N
     ]
     told["mon_osd_blocklist_default_expire"] = "315360000.000000"
     assert bad(with_ceph(well, settings=told)) == []
+
+
+@pytest.mark.parametrize(
+    ("said", "closed", "units", "cure"),
+    [
+        ("{}", 16509, (), 'listen_tcp = 1 in /etc/libvirt/libvirtd.conf and LIBVIRTD_OPTS="--listen"'),
+        ("{tls: true}", 16514, ("libvirtd",), "systemctl enable --now libvirtd-tls.socket"),
+        ("{connect: 'qemu+tcp://r1:99/system'}", 99, ("virtqemud",), "--now virtproxyd-tcp.socket"),
+        ("{connect: 'qemu+tcp://r1:x/system'}", 0, (), "correct controllers.libvirt.migration.connect"),
+    ],
+)
+def test_a_libvirt_that_no_guest_can_migrate_to_is_a_warning_with_the_commands_of_this_host(
+    well: Machine, said: str, closed: int, units: tuple[str, ...], cure: str
+) -> None:
+    well.path("/etc/vcl/vcld.yaml").write_text(f"{CONFIG}controllers: {{libvirt: {{migration: {said}}}}}\n")
+    for unit in units:
+        for directory in ("/run/systemd/system", "/usr/lib/systemd/system"):
+            well.path(directory).mkdir(parents=True)
+        well.path(f"/usr/lib/systemd/system/{unit}.socket").touch()
+    finding = only(replace(well, dial=lambda address, port: REFUSED * (port == closed), run=lambda _: None))
+    assert (finding.check, finding.level) == ("migration", Level.WARN)
+    assert cure in finding.cure
+
+
+@pytest.mark.parametrize("said", ["{dummy: {}}", "{libvirt: {migration: {connect: 'qemu+ssh://r1/system'}}}"])
+def test_nothing_is_said_of_migrations_that_need_no_port_of_libvirt(well: Machine, said: str) -> None:
+    well.path("/etc/vcl/vcld.yaml").write_text(f"{CONFIG}controllers: {said}\n")
+    assert "migration" not in {finding.check for finding in found(well)}

@@ -1,0 +1,54 @@
+"""Whether other hosts can migrate guests to this one: as distributions ship it, libvirt listens to none."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from urllib.parse import urlsplit
+
+from reconciler.adapters.libvirt.connection.options import MigrationOptions
+from vcl.checks.machine import Finding, Level, Machine
+from vcl.checks.virtualization import is_split
+from vcl.host.node_config import NodeConfig
+
+_PORTS = {"tcp": 16509, "tls": 16514}
+
+
+def listening(machine: Machine, config: NodeConfig) -> Iterator[Finding]:
+    """libvirt answers where this node tells the others to connect. A way such as ssh is not tried."""
+    controllers = config.said.get("controllers")
+    if controllers is not None and "libvirt" not in controllers:
+        return
+    said = config.value("controllers", "libvirt", "migration")
+    said = said if isinstance(said, dict) else {}
+    options = MigrationOptions(connect=str(said.get("connect") or ""), tls=bool(said.get("tls")))
+    uri = options.reached_at(str(config.value("address"))).connect
+    try:
+        parts = urlsplit(uri)
+        host, port = parts.hostname, parts.port
+    except ValueError as error:
+        cure = f"correct controllers.libvirt.migration.connect in {machine.config}"
+        yield Finding(check="migration", level=Level.WARN, message=f"{uri} is no URI: {error}", cure=cure)
+        return
+    way = parts.scheme.partition("+")[2] or "tls"
+    if way not in _PORTS or not host:
+        return
+    if problem := machine.dial(host, port or _PORTS[way]):
+        yield Finding(
+            check="migration",
+            level=Level.WARN,
+            message=f"libvirt does not answer at {uri} ({problem}): no guest can migrate to this host, and a "
+            "drain restarts them instead",
+            cure=f"choose who may connect (docs/migration.md#setting-it-up), then {_opening(machine, way)}",
+        )
+    else:
+        yield Finding(check="migration", level=Level.OK, message=f"libvirt listens for migrations at {uri}")
+
+
+def _opening(machine: Machine, way: str) -> str:
+    if not machine.systemd:
+        return (
+            f'set listen_{way} = 1 in /etc/libvirt/libvirtd.conf and LIBVIRTD_OPTS="--listen" in '
+            "/etc/conf.d/libvirtd; rc-service libvirtd restart"
+        )
+    daemon = "virtproxyd" if is_split(machine) else "libvirtd"
+    return f"systemctl stop {daemon}; systemctl enable --now {daemon}-{way}.socket; systemctl start {daemon}"
