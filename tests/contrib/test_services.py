@@ -53,11 +53,19 @@ END
 chmod 755 "$root"/opt/vcl/bin/*
 cat > "$root/etc/systemd/system/day.target" <<'END'
 [Unit]
-Wants=vcld.service vcl-node-shutdown.service day.service dbus.service
+Wants=vcld.service vcl-node-shutdown.service day.service dbus.service last.service
 END
 cat > "$root/etc/systemd/system/day.service" <<'END'
 [Service]
 ExecStart=/opt/vcl/bin/day
+END
+# In a container with cgroups of version 1, systemd signals a scope and does not wait for its end.
+cat > "$root/etc/systemd/system/last.service" <<'END'
+[Unit]
+Before=virt-guest-shutdown.target
+[Service]
+RemainAfterExit=yes
+ExecStop=/bin/sh -c 'until grep -q "the guest is ended" /told; do sleep 0.1; done'
 END
 touch "$root/told"
 mount --bind "$told" "$root/told"
