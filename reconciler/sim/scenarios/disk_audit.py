@@ -42,12 +42,11 @@ class DiskAudit:
 
     def _judge(self, uid: str, new: DiskPlace, *, first: bool) -> None:
         """`first`: the disk had no record before."""
-        records = (load(SpecRecord, value) for value in self._read(SPECS).values())
+        records = [load(SpecRecord, value) for value in self._read(SPECS).values()]
         record = next((record for record in records if record.metadata.uid == uid), None)
         disks = record.spec.get("disks", ()) if record is not None else ()
         unasked = first and not any("replaces" in disk for disk in disks)
-        former = record.instead if record is not None and unasked else None
-        for owner in (uid, former.uid) if former is not None else (uid,):
+        for owner in (uid, *(self._former(record, records) if record is not None and unasked else ())):
             for value in self._read(keys.places(owner)).values():
                 old = load(DiskPlace, value)
                 had = old.identity and not old.left and old.where != new.where
@@ -56,6 +55,14 @@ class DiskAudit:
         for key, value in self._read(keys.VOLUMES).items():
             if unasked and key.endswith(f"/{new.image}") and load(VolumeRecord, value).trashed:
                 self.broken.append(f"{uid} gets the new image {new.where}, and {key} is in the trash")
+
+    def _former(self, record: SpecRecord, records: list[SpecRecord]) -> tuple[str, ...]:
+        """The uid that it had under another name, unless that VM stands in a file of its own again."""
+        if record.instead is None:
+            return ()
+        paths = {each.source.path for each in records if each.metadata.uid == record.instead.uid}
+        back = any(self._read(keys.manifest(path)) for path in paths - {record.source.path})
+        return () if back else (record.instead.uid,)
 
 
 def _settles(disk: Mapping[str, Any], old: DiskPlace) -> bool:
