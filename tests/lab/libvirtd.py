@@ -247,8 +247,9 @@ class PrivateLibvirtd:
 
     def _display_ports(self) -> str:
         """A range of VNC ports of its own: two libvirtds that look for a free one at one moment both take
-        it, and the slower QEMU fails."""
-        first = 10_000 + zlib.crc32(str(self.dir).encode()) % 250 * 200
+        it, and the slower QEMU fails. So it does when the kernel or a Ceph of the tests hands the port out,
+        which they do from 12000 on."""
+        first = 6000 + zlib.crc32(str(self.dir).encode()) % 5800
         return f"remote_display_port_min = {first}\nremote_display_port_max = {first + 199}\n"
 
     def _spawn(self, name: str) -> None:
