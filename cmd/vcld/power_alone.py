@@ -166,7 +166,7 @@ def _said(type: EventType, kind: Kind, name: str, reason: str, message: str) -> 
 async def shut_down_here(config: Config, request: ShutdownRequest) -> int:
     """Order it, and end this host's guests, without a daemon. One that runs and does not answer is killed: it
     would start guests again when it wakes up, and the next one reads the order. Returns the exit code. Raises
-    VclError when it cannot be recorded."""
+    VclError when it cannot be recorded, or the host does not go off."""
     lock = InstanceLock(config.state_path / "vcld.lock")
     await _take(lock)
     try:
@@ -219,10 +219,20 @@ async def _until_over(alone: PowerAlone, request: ShutdownRequest) -> int:
         print(f"virtualmachine/{vm} stopped", flush=True)
     print("no VM of the cluster is left on this host", flush=True)
     if request.power_off:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(GRACE):
-                await alone.down.switched.wait()
+        await _until_switched(alone.down)
     return 0
+
+
+async def _until_switched(down: PowerDown) -> None:
+    """Until the command has ended: it would be killed with this process. Raises VclError when the host stays
+    on."""
+    try:
+        async with asyncio.timeout(GRACE):
+            await down.switched.wait()
+    except TimeoutError:
+        raise VclError(f"the host stays on: {down.host}", cure="switch it off by hand") from None
+    if down.refusal is not None:
+        raise down.refusal
 
 
 @contextlib.asynccontextmanager

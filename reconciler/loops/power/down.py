@@ -76,7 +76,8 @@ class PowerDown:
         self.standing = Standing(where={}, silent=())
         self.host = ""
         self.switched = asyncio.Event()
-        """Whether the host was told to go off."""
+        """Whether the switch has answered. `refusal`: why the host stays on, if it does."""
+        self.refusal: VclError | None = None
         self._context = context
         self._seen: frozenset[str] = frozenset()
         self._here: frozenset[str] | None = None
@@ -257,12 +258,13 @@ class PowerDown:
         if self.host or context.switch is None or now - self._switched < SWITCH_AGAIN:
             return
         self._switched = now
-        self.switched.set()
         log.warning("node %s: the host goes off%s", context.node, _because(order))
         try:
             await context.switch.off()
         except VclError as error:
-            log.error("node %s: the host did not go off: %s; trying again", context.node, error)
+            self.refusal = error
+            log.error("node %s: the host did not go off: %s", context.node, error)
+        self.switched.set()
 
     def _event(self, vm: str, reason: str, message: str, type: EventType = EventType.NORMAL) -> None:
         log.info("vm %s: %s: %s", vm, reason, message)

@@ -162,18 +162,37 @@ def test_the_vms_of_one_host_alone(vcl: Any, api: Any) -> None:
     assert "--local is for this host" in refused.err
 
 
-def test_without_vcld_the_host_is_shut_down_all_the_same(tmp_path: Path) -> None:
-    """Nothing of a cluster ever ran here; the order is left for the vcld to come."""
-    config = {"node": "r1", "stateDir": f"{tmp_path}/state", "runDir": f"{tmp_path}/run"}
+def without_vcld(tmp_path: Path, *flags: str, **more: Any) -> subprocess.CompletedProcess[str]:
+    """Shuts down a host on which nothing of a cluster ever ran."""
+    config = {"node": "r1", "stateDir": f"{tmp_path}/state", "runDir": f"{tmp_path}/run", **more}
     (tmp_path / "vcld.yaml").write_text(yaml.safe_dump({**config, "controllers": {"dummy": {}}}))
     (tmp_path / "state").mkdir()
     command = [sys.executable, "-m", "vcl.main", "--socket", f"{tmp_path}/run/vcld.sock", "node", "shutdown"]
-    command += ["--local", "--yes", "--deadline=5", "--config", f"{tmp_path}/vcld.yaml"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    command += ["--local", "--yes", "--deadline=5", "--config", f"{tmp_path}/vcld.yaml", *flags]
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+
+def test_without_vcld_the_host_is_shut_down_all_the_same(tmp_path: Path) -> None:
+    """The order is left for the vcld to come."""
+    done = without_vcld(tmp_path)
     assert done.returncode == 0, done.stderr
     assert "going on without vcld" in done.stderr
     assert "no VM of the cluster is left on this host" in done.stdout
     assert '"deadline": 5.0' in (tmp_path / "state/power.json").read_text()
+
+
+def test_without_vcld_a_slow_command_that_switches_the_host_off_is_waited_for(tmp_path: Path) -> None:
+    slow = ["sh", "-c", f"sleep 0.5; touch {tmp_path}/off"]
+    done = without_vcld(tmp_path, "--power-off", power={"offCommand": slow})
+    assert done.returncode == 0, done.stderr
+    assert (tmp_path / "off").exists()
+
+
+def test_without_vcld_a_host_that_stays_on_is_an_error(tmp_path: Path) -> None:
+    done = without_vcld(tmp_path, "--power-off", power={"offCommand": ["sh", "-c", "echo busy >&2; exit 3"]})
+    assert done.returncode == 1
+    assert "exit status 3: busy" in done.stderr.rpartition("error: ")[2]
+    assert "power.offCommand" in done.stderr
 
 
 @pytest.mark.slow
