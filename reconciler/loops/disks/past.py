@@ -35,7 +35,7 @@ async def past_of(
         if not moved(past, pool, image):
             return past
         try:
-            still = await _look(context, place.pool, place.image)
+            still = await look(context, place.pool, place.image)
         except DiskError as error:
             return Past(place=place, volume=volume, unknown=error.message)
         return Past(place=place, volume=volume, still=still)
@@ -50,7 +50,7 @@ async def past_of(
     return Past(volume=volume, others=tuple(dict.fromkeys(others)))
 
 
-async def _look(context: NodeContext, pool: str, image: str) -> ImageInfo | None:
+async def look(context: NodeContext, pool: str, image: str) -> ImageInfo | None:
     """None: proven absent. Raises DiskError."""
     backend = context.pools.all().get(pool)
     if backend is None:

@@ -12,10 +12,11 @@ from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.former import with_former
 from reconciler.loops.disks.layers import record_layers
+from reconciler.loops.disks.past import look
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import name_key, pool_of, require_pool
-from reconciler.planning.disks.purging import Others, spared
+from reconciler.planning.disks.purging import Others, pools_naming, spared
 from reconciler.resources import keys
 from reconciler.resources.errors import DiskError, HasClones
 from reconciler.resources.images import ImageInfo
@@ -114,16 +115,15 @@ class Purge:
             made = volume is not None and volume.uid == meta.uid and volume.made_by_vcl
         await record_layers(context, pool)
         base = views.record(keys.base(info.identity), BaseRecord)
-        places = {
-            (each, name) for each in sorted(backends) if each == pool or await self._has(each, name, info)
-        }
+        asked = sorted(pools_naming(name, others) - {pool})
+        places = {(pool, name), *[(each, name) for each in asked if await self._has(each, name, info)]}
         why = spared(places, info.path, others, base, made=made)
         return _Image(pool=pool, name=name, info=info, volume=volume, why=why)
 
     async def _has(self, pool: str, name: str, info: ImageInfo) -> bool:
         """Whether another pool may be the image's under another name; one that is away may."""
         try:
-            found = await self._context.pools.all()[pool].inspect(name, timeout=self._context.deadlines.disk)
+            found = await look(self._context, pool, name)
         except DiskError:
             return True
         return found is not None and found.identity == info.identity

@@ -31,7 +31,7 @@ def spared(
     names += [
         f"Image '{name}'"
         for name, spec in sorted(others.images.items())
-        if spec.path == path or (spec.pool or others.default_pool, spec.image or name) in places
+        if spec.path == path or _of_template(name, spec, others) in places
     ]
     if names:
         return f"{' and '.join(names)} name{'s' if len(names) == 1 else ''} it"
@@ -40,14 +40,29 @@ def spared(
     return ""
 
 
+def pools_naming(image: str, others: Others) -> set[str]:
+    """By which somebody names an image of that name: only of those it matters whether they are its pool."""
+    places = {_of_template(name, spec, others) for name, spec in others.images.items()}
+    places.update(*(_of_vm(name, vm, others) for name, vm in others.vms.items()))
+    return {pool for pool, name in places if name == image}
+
+
 def _named_by(places: Set[tuple[str, str]], path: str, others: Others) -> Iterable[str]:
     for name, vm in sorted(others.vms.items()):
-        disks = {(pool_of(disk, others.default_pool), disk.image_name(name)) for disk in vm.disks}
-        sources = {disk.source.clone for disk in vm.disks if disk.source is not None and disk.source.clone}
-        copied = {(each.pool or others.default_pool, each.image) for each in sources}
         own = vm.domain_xml is not None and path.removeprefix("rbd:") in vm.domain_xml
-        if places & (disks | copied) or own:
+        if places & _of_vm(name, vm, others) or own:
             yield name
+
+
+def _of_vm(name: str, vm: VirtualMachineSpec, others: Others) -> set[tuple[str, str]]:
+    """Pool and name of its disks, and of what they are cloned from."""
+    disks = {(pool_of(disk, others.default_pool), disk.image_name(name)) for disk in vm.disks}
+    sources = {disk.source.clone for disk in vm.disks if disk.source is not None and disk.source.clone}
+    return disks | {(each.pool or others.default_pool, each.image) for each in sources}
+
+
+def _of_template(name: str, spec: ImageSpec, others: Others) -> tuple[str, str]:
+    return spec.pool or others.default_pool, spec.image or name
 
 
 def clones_of(base: BaseRecord) -> str:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from reconciler.planning.disks.purging import Others, spared
+from reconciler.planning.disks.purging import Others, pools_naming, spared
 from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.places import BaseRecord, Built
 from reconciler.resources.virtualmachine import CloneSource, Cpu, Disk, DiskSource, VirtualMachineSpec
@@ -48,3 +48,13 @@ def test_what_is_built_on_it_keeps_it_in_any_pool():
     clones = tuple(Built(pool="ceph", image=f"vm{number}.root") for number in range(6))
     assert why(base=BaseRecord(clones=clones[:1])) == "ceph/vm0.root is built on it"
     assert why(base=BaseRecord(clones=clones)).endswith("ceph/vm3.root and 2 more are built on it")
+
+
+def test_only_pools_by_which_somebody_names_the_image_need_a_look():
+    vms = {
+        "next": vm(Disk(name="data", pool="again", image="data"), Disk(name="root", pool="away")),
+        "copy": vm(Disk(name="copy", pool="away", source=DiskSource(clone=CloneSource(image="data")))),
+    }
+    images = {"data": ImageSpec(pool="ceph"), "golden": ImageSpec(pool="away")}
+    others = Others(vms=vms, images=images, default_pool="files")
+    assert pools_naming("data", others) == {"again", "files", "ceph"}
