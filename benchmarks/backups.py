@@ -31,7 +31,7 @@ from typing import Any
 import rados
 import rbd
 
-from reconciler.adapters.backups.engine import Subject, back_up
+from reconciler.adapters.backups.making.engine import Subject, back_up
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.adapters.backups.vcl_restore import Backup, Plain, backups, restore
 from reconciler.adapters.disks.rbd import Clusters

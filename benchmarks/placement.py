@@ -31,10 +31,10 @@ sys.path.insert(0, str(Path(__file__).parent))
 from placement_cases import ALIKE, Case, cold, node_lost, settled, uneven
 from placement_peers import crm_simulate, hbal, hspace
 
-from reconciler.planning.packing.balancing import uneven as unevenness
 from reconciler.planning.packing.demands import NodeView, VmDemand
 from reconciler.planning.packing.plans import Balancing, Kind, Mode, Policy, plan
 from reconciler.planning.packing.problem import build
+from reconciler.planning.packing.search.balancing import uneven as unevenness
 from reconciler.planning.packing.state import State
 from reconciler.planning.placement.headroom import Cluster, headroom
 

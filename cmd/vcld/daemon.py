@@ -13,9 +13,9 @@ from typing import Any
 
 from reconciler.adapters.fencing.watchdog import WatchdogFacts
 from reconciler.adapters.host.event_loop import first_of
-from reconciler.adapters.host.health import HealthProbe
 from reconciler.adapters.host.instance_lock import InstanceLock
-from reconciler.adapters.host.usage import host_usage
+from reconciler.adapters.host.machine.health import HealthProbe
+from reconciler.adapters.host.machine.usage import host_usage
 from reconciler.adapters.http_api import ApiServices, build_app, serve, waiting_app
 from reconciler.adapters.logs.file import LogFile
 from reconciler.adapters.logs.handler import ClusterLogHandler
@@ -59,11 +59,11 @@ from vcld.access import https_port, note, secret_of, users_of, way_to
 from vcld.beside import notifying, other_nodes, status_tree
 from vcld.config import Config, StoreType
 from vcld.fencing import Fencers, agent_watch, facts_of, keeper_of
-from vcld.homecoming import Homecoming, ShutOut
-from vcld.lobby import heard_meanwhile, waiting_for_the_fence
 from vcld.measuring import samples, scrape_port
 from vcld.parts import CLOCK, IDS, Outside, Way, entry, node_ports, open_store, version_info
-from vcld.power_alone import PowerAlone, keeper_here, obeying
+from vcld.storeless.homecoming import Homecoming, ShutOut
+from vcld.storeless.lobby import heard_meanwhile, waiting_for_the_fence
+from vcld.storeless.power_alone import PowerAlone, keeper_here, obeying
 
 log = logging.getLogger(__name__)
 

@@ -20,7 +20,7 @@ from vcld.config import Config
 from vcld.config_file import DEFAULT_PATH, read_config
 from vcld.daemon import Daemon
 from vcld.logs import set_up
-from vcld.power_alone import shut_down_here
+from vcld.storeless.power_alone import shut_down_here
 
 log = logging.getLogger(__name__)
 

@@ -17,10 +17,10 @@ import reconciler
 from reconciler.adapters.backups.reader import MountedReader
 from reconciler.adapters.backups.runner import ProcessRunner
 from reconciler.adapters.disks.directory import DirectoryBackend
-from reconciler.adapters.host import facts as host
 from reconciler.adapters.host import selinux
 from reconciler.adapters.host.clock import SystemClock, SystemIds
 from reconciler.adapters.host.controllers import load
+from reconciler.adapters.host.machine import facts as host
 from reconciler.adapters.host.schema_files import load_schemas
 from reconciler.adapters.manifests.base import BaseFile
 from reconciler.adapters.manifests.stopped import StoppedFile

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from reconciler.adapters.backups.engine import Subject
-from reconciler.adapters.backups.meter import Effort
+from reconciler.adapters.backups.making.engine import Subject
+from reconciler.adapters.backups.making.meter import Effort
 from reconciler.adapters.backups.readme import about
 from reconciler.adapters.backups.vcl_restore import Backup, Files, Plain, restore
 from reconciler.sim.backups import SimTarget

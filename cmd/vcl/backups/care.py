@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 def check(place: MountedTarget, key: Plain, *, deep: bool, mend: bool) -> bool:
     """Whether all is whole. `mend`: have the next backups store again what is damaged."""
     from reconciler.adapters.backups import verifying
-    from reconciler.adapters.backups.meter import Effort
+    from reconciler.adapters.backups.making.meter import Effort
 
     line = Line(1)
 

@@ -15,14 +15,14 @@ from vcl.backups.targets import guarded, id_of
 from vcl.printing.progress import Progress
 
 if TYPE_CHECKING:
-    from reconciler.adapters.backups.serving import BackedDisk
+    from reconciler.adapters.backups.opening.serving import BackedDisk
     from reconciler.adapters.backups.target import MountedTarget
     from reconciler.adapters.backups.vcl_restore import Backup
 
 
 def into_file(found: Backup, place: MountedTarget, path: Path, disk: str) -> None:
     """Make the file."""
-    from reconciler.adapters.backups.to_file import to_file
+    from reconciler.adapters.backups.opening.to_file import to_file
 
     progress, chosen = Progress(1), _one_disk(found, disk)
 
@@ -36,7 +36,7 @@ def into_file(found: Backup, place: MountedTarget, path: Path, disk: str) -> Non
 
 def show_files(found: Backup, place: MountedTarget, path: Path, disk: str) -> None:
     """Mount what is in the disk, until Ctrl-C or another signal that ends programs."""
-    from reconciler.adapters.backups.mounting import mounted
+    from reconciler.adapters.backups.opening.mounting import mounted
 
     @contextlib.contextmanager
     def enter(backed: BackedDisk) -> Iterator[str]:
@@ -48,7 +48,7 @@ def show_files(found: Backup, place: MountedTarget, path: Path, disk: str) -> No
 
 def serve_disk(found: Backup, place: MountedTarget, path: Path, disk: str) -> None:
     """Answer NBD's questions at the socket, until Ctrl-C or another signal that ends programs."""
-    from reconciler.adapters.backups.serving import serving
+    from reconciler.adapters.backups.opening.serving import serving
 
     os.umask(0o077)  # who reaches the socket reads the disk
 
@@ -70,7 +70,7 @@ def _show(
     enter: Callable[[BackedDisk], AbstractContextManager[str]],
 ) -> None:
     """`enter`: makes it readable, and says where."""
-    from reconciler.adapters.backups.serving import BackedDisk
+    from reconciler.adapters.backups.opening.serving import BackedDisk
 
     def end(number: int, frame: object) -> None:
         raise KeyboardInterrupt

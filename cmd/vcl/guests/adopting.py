@@ -88,7 +88,7 @@ def read_sources(origins: Sequence[str], names: Sequence[str]) -> tuple[list[Sou
 
 
 def _of_libvirt(uri: str, names: Sequence[str]) -> Iterator[Source]:
-    from reconciler.adapters.libvirt.guests.existing import read_domains
+    from reconciler.adapters.libvirt.guests.looking.existing import read_domains
 
     for domain in read_domains(uri, names):
         beside = Beside(live=domain.live)

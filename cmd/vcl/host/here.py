@@ -17,7 +17,7 @@ START = "systemctl enable --now vcld          # OpenRC: rc-update add vcld defau
 
 def name() -> str:
     """What this host calls itself, as a node's name."""
-    from reconciler.adapters.host.facts import node_name
+    from reconciler.adapters.host.machine.facts import node_name
 
     return node_name()
 

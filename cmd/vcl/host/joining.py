@@ -156,7 +156,7 @@ def _what_bars(files: NodeFiles) -> tuple[str, ...]:
     """Why the daemon will have to wait, in lines: VMs of its name may run on another machine, or it has some
     under another name (SAFETY rule 24). Raises StoreError."""
     from reconciler.adapters.fencing.last_run import LastRunFile
-    from reconciler.adapters.host import facts as host
+    from reconciler.adapters.host.machine import facts as host
     from reconciler.adapters.store.rados import Place
     from reconciler.adapters.store.seen import SeenFile
     from reconciler.loops.membership.session import may_begin

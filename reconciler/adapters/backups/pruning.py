@@ -25,8 +25,8 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from reconciler.adapters.backups.engine import SUSPECT
-from reconciler.adapters.backups.lists import named, shares
+from reconciler.adapters.backups.making.engine import SUSPECT
+from reconciler.adapters.backups.making.lists import named, shares
 from reconciler.adapters.backups.vcl_restore import Damaged, Plain, RestoreError, backups
 from reconciler.ports.backups import BackupTarget
 from reconciler.resources.errors import BackupDamaged

@@ -52,7 +52,7 @@ class ProcessRunner:
 
     async def boot(self, job: BootJob) -> Booted:
         """See BackupRunner."""
-        heard = await _work("booting", replace(job, state=str(self._state)), lambda said: None)
+        heard = await _work("opening.booting", replace(job, state=str(self._state)), lambda said: None)
         return decode(Booted, heard["booted"])
 
     async def listed(self, target: BackupTargetSpec, vm: str) -> tuple[BackupListed, ...]:

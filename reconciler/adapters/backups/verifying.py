@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from reconciler.adapters.backups.engine import SUSPECT, in_order, make_way, workers
-from reconciler.adapters.backups.lists import named, shares
-from reconciler.adapters.backups.meter import Effort, Meter
+from reconciler.adapters.backups.making.engine import SUSPECT, in_order, make_way, workers
+from reconciler.adapters.backups.making.lists import named, shares
+from reconciler.adapters.backups.making.meter import Effort, Meter
 from reconciler.adapters.backups.readme import README, SCRIPT, SUMS, sums
 from reconciler.adapters.backups.vcl_restore import (
     LEADER,

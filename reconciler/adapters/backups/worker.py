@@ -14,9 +14,9 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 
-from reconciler.adapters.backups.engine import Subject, back_up
-from reconciler.adapters.backups.image_file import image_file
-from reconciler.adapters.backups.meter import Effort
+from reconciler.adapters.backups.making.engine import Subject, back_up
+from reconciler.adapters.backups.making.image_file import image_file
+from reconciler.adapters.backups.making.meter import Effort
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.adapters.backups.vcl_restore import RestoreError, read_key
 from reconciler.ports.backups import BackupSource, Progress

@@ -20,8 +20,8 @@ import uuid
 from pathlib import Path
 
 from reconciler.adapters.disks.marker import mark_of
-from reconciler.adapters.host.facts import boot_id
 from reconciler.adapters.host.local_files import MOUNTS
+from reconciler.adapters.host.machine.facts import boot_id
 from reconciler.resources.errors import ImageInvalid
 
 _XFS_FSGEOMETRY = 0x80705864  # _IOR('X', 100, 112 bytes); the UUID is at byte 64 (xfs_fs.h)

@@ -1,4 +1,4 @@
-"""What the operating system offers: files that last, processes, time, facts of the machine.
+"""What the operating system offers: files that last, processes, time.
 
-Each file stands for itself.
+Each file stands for itself; `machine` has the facts of the hardware.
 """

@@ -12,13 +12,13 @@ from reconciler.adapters.libvirt.connection import options, secrets
 from reconciler.adapters.libvirt.connection.hints import Ends, Hints
 from reconciler.adapters.libvirt.connection.link import Link
 from reconciler.adapters.libvirt.connection.outstanding import Outstanding
-from reconciler.adapters.libvirt.guests import devices, endings
 from reconciler.adapters.libvirt.guests.console import LibvirtConsole
-from reconciler.adapters.libvirt.guests.details import DetailsCache
-from reconciler.adapters.libvirt.guests.domains import Reader
 from reconciler.adapters.libvirt.guests.files import Files
-from reconciler.adapters.libvirt.guests.guest import Boots, LibvirtGuest
-from reconciler.adapters.libvirt.guests.processes import Processes
+from reconciler.adapters.libvirt.guests.looking import devices, endings
+from reconciler.adapters.libvirt.guests.looking.details import DetailsCache
+from reconciler.adapters.libvirt.guests.looking.domains import Reader
+from reconciler.adapters.libvirt.guests.looking.guest import Boots, LibvirtGuest
+from reconciler.adapters.libvirt.guests.looking.processes import Processes
 from reconciler.adapters.libvirt.guests.tpms import TpmFiles
 from reconciler.adapters.libvirt.host import LibvirtHost
 from reconciler.adapters.libvirt.migrating import MigratingLifecycle

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict, dataclass
 
-from reconciler.domainxml.handover import Place
+from reconciler.domainxml.changing.handover import Place
 from reconciler.resources.errors import MigrationRefused
 
 

@@ -25,12 +25,12 @@ from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.options import MigrationOptions
 from reconciler.adapters.libvirt.connection.pool import is_alive
 from reconciler.adapters.libvirt.connection.workers import Ticket
-from reconciler.adapters.libvirt.guests import endings
-from reconciler.adapters.libvirt.guests.details import marked_arriving
-from reconciler.adapters.libvirt.guests.domains import by_name, by_uuid, is_active
 from reconciler.adapters.libvirt.guests.isolating import leaving
 from reconciler.adapters.libvirt.guests.lifecycle import Lifecycle
-from reconciler.domainxml.handover import Place, ceph_confs, handed_over
+from reconciler.adapters.libvirt.guests.looking import endings
+from reconciler.adapters.libvirt.guests.looking.details import marked_arriving
+from reconciler.adapters.libvirt.guests.looking.domains import by_name, by_uuid, is_active
+from reconciler.domainxml.changing.handover import Place, ceph_confs, handed_over
 from reconciler.domainxml.host import HostProfile
 from reconciler.domainxml.parse import DomainXmlInvalid
 from reconciler.domainxml.read import DomainFacts, describe_xml

@@ -17,7 +17,7 @@ from reconciler.loops.adoption.checks import AdoptionChecks, Draft, Running, Wan
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.disks.templates import backend_of
 from reconciler.loops.disks.vm_disks import disks_of
-from reconciler.loops.guests.tpms import Tpms
+from reconciler.loops.guests.steps.tpms import Tpms
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.manifests.sync import ManifestSync
 from reconciler.loops.store.writer import conflicts

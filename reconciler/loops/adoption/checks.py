@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from reconciler.loops.disks.clients import NetworkClients
+from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.preparing import DiskWork, Look
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.guests.adopting import Names, Standing, compare_images, refuse_name, refuse_stopped

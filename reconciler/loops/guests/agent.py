@@ -11,12 +11,9 @@ import asyncio
 import logging
 from dataclasses import replace
 
-from reconciler.loops.disks.clients import NetworkClients
-from reconciler.loops.disks.guest_keys import GuestKeys
+from reconciler.loops.disks.access.clients import NetworkClients
+from reconciler.loops.disks.access.guest_keys import GuestKeys
 from reconciler.loops.disks.preparing import DiskWork
-from reconciler.loops.guests.actions import Actions
-from reconciler.loops.guests.changes import due_change
-from reconciler.loops.guests.claims import Job
 from reconciler.loops.guests.failures import (
     changes,
     explained,
@@ -33,8 +30,11 @@ from reconciler.loops.guests.hangs import Pings
 from reconciler.loops.guests.observing import domain_of, with_clients
 from reconciler.loops.guests.readings import GUEST_EAGER, GUEST_FRESH, Readings
 from reconciler.loops.guests.status import build_status, status_key
-from reconciler.loops.guests.tpms import Tpms
-from reconciler.loops.guests.turns import Turns
+from reconciler.loops.guests.steps.actions import Actions
+from reconciler.loops.guests.steps.changes import due_change
+from reconciler.loops.guests.steps.claims import Job
+from reconciler.loops.guests.steps.tpms import Tpms
+from reconciler.loops.guests.steps.turns import Turns
 from reconciler.loops.host.context import NodeContext, VmState
 from reconciler.loops.host.workqueue import WorkQueue
 from reconciler.loops.migration.host import MigrationHost

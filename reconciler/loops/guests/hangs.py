@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 
-from reconciler.loops.guests.claims import Job
+from reconciler.loops.guests.steps.claims import Job
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.guests.hangs import Watch, begun, due, interrupted, judged
 from reconciler.ports.controller import GuestPinger

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from reconciler.loops.disks.clients import NetworkClients
+from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.host.context import NodeContext, VmState
 from reconciler.resources.domains import Gone, Observed
 from reconciler.resources.errors import ControllerUnavailable, DiskError

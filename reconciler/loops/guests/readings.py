@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 
 from reconciler.loops.disks.preparing import DiskWork
-from reconciler.loops.guests.claims import Job
+from reconciler.loops.guests.steps.claims import Job
 from reconciler.loops.host.context import NodeContext, VmState
 from reconciler.resources.errors import ControllerUnavailable, DiskError
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from reconciler.loops.guests.changes import possible_changes
+from reconciler.loops.guests.steps.changes import possible_changes
 from reconciler.loops.host.context import NodeContext, VmState
 from reconciler.loops.placement.input import cannot_migrate
 from reconciler.planning.guests.live_changes import obstacles, under_way

@@ -13,8 +13,8 @@ import asyncio
 import logging
 from dataclasses import dataclass, replace
 
-from reconciler.loops.disks.clients import NetworkClients
-from reconciler.loops.disks.guest_keys import GuestKeys
+from reconciler.loops.disks.access.clients import NetworkClients
+from reconciler.loops.disks.access.guest_keys import GuestKeys
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.workqueue import WorkQueue

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from types import MappingProxyType
 
-from reconciler.domainxml.movable import tie
+from reconciler.domainxml.changing.movable import tie
 from reconciler.loops.store.views import Views
 from reconciler.planning.disks.preparing import pool_of
 from reconciler.planning.migration.turns import SCHEMA, TOO_OLD

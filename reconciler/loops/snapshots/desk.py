@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TypeVar
 
-from reconciler.loops.guests.turns import Turns
+from reconciler.loops.guests.steps.turns import Turns
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.snapshots.images import SnapshotImages
 from reconciler.loops.snapshots.reverting import Reverting

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from reconciler.loops.disks.clients import NetworkClients
+from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.operations import ImageOperations
 from reconciler.loops.host.context import NodeContext

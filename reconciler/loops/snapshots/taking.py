@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from reconciler.loops.disks.operations import ImageOperations
-from reconciler.loops.guests.claims import Job, commit_claim
-from reconciler.loops.guests.turns import Turns
+from reconciler.loops.guests.steps.claims import Job, commit_claim
+from reconciler.loops.guests.steps.turns import Turns
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.snapshots.images import Kept, SnapshotImages
 from reconciler.ports.controller import DiskCopier, GuestFreezer, Isolator

@@ -19,16 +19,16 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from reconciler.planning.packing.balancing import Balancing, Mode, balance, uneven
 from reconciler.planning.packing.demands import NamedConstraint, NodeView, VmDemand
-from reconciler.planning.packing.losses import losses
-from reconciler.planning.packing.ordering import Change, ordered
-from reconciler.planning.packing.placing import place, take_room
 from reconciler.planning.packing.problem import NOWHERE, Problem, build
-from reconciler.planning.packing.refining import restore
-from reconciler.planning.packing.repairing import bring_back, misplaced, repair, settle
-from reconciler.planning.packing.reserving import reserve
-from reconciler.planning.packing.room import LOOKS, MayMove
+from reconciler.planning.packing.search.balancing import Balancing, Mode, balance, uneven
+from reconciler.planning.packing.search.losses import losses
+from reconciler.planning.packing.search.ordering import Change, ordered
+from reconciler.planning.packing.search.placing import place, take_room
+from reconciler.planning.packing.search.refining import restore
+from reconciler.planning.packing.search.repairing import bring_back, misplaced, repair, settle
+from reconciler.planning.packing.search.reserving import reserve
+from reconciler.planning.packing.search.room import LOOKS, MayMove
 from reconciler.planning.packing.state import State
 from reconciler.planning.packing.words import Because, Why, refusal, refusals, told
 

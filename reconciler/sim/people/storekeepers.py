@@ -17,7 +17,7 @@ from reconciler.sim.scenarios.invariants import Invariants
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.store import Backup
 from reconciler.sim.world import Agenda
-from reconciler.sim.world.storage import LATE_WITHIN
+from reconciler.sim.world.links.storage import LATE_WITHIN
 
 LOOK = 3.0
 

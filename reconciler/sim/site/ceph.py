@@ -22,7 +22,7 @@ from reconciler.resources.images import RbdIdentity, RbdName
 from reconciler.sim.ceph import SimCeph, SimImage
 from reconciler.sim.fencer import YEARS, SimBlocklist
 from reconciler.sim.guests.guests import Guest, Life
-from reconciler.sim.world.storage import Reach
+from reconciler.sim.world.links.storage import Reach
 
 if TYPE_CHECKING:
     from reconciler.sim.world import World

@@ -77,7 +77,7 @@ from reconciler.sim.site.lobby import WaitingRoom
 from reconciler.sim.site.ports import POOL_NAME, POOL_SPEC, SiteFencer, SiteGuests, SiteRbd
 from reconciler.sim.site.wire import site_of
 from reconciler.sim.world import NodePorts, World
-from reconciler.sim.world.transport import SimTransport
+from reconciler.sim.world.links.transport import SimTransport
 
 SWITCH_SECONDS = 2.0
 GIB = 1 << 30

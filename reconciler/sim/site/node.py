@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from reconciler.loops.backups.desk import BackupDesk
+from reconciler.loops.disks.access.unlocking import DiskLocks
 from reconciler.loops.disks.keeping import DiskKeeping
-from reconciler.loops.disks.unlocking import DiskLocks
 from reconciler.loops.guests.agent import Agent
 from reconciler.loops.guests.node_status import NodeFacts, NodeReporter
 from reconciler.loops.host.context import Deadlines, NodeContext

@@ -34,17 +34,17 @@ An exception that no task and no callback of a node handles makes `run_for` and 
 
 from reconciler.sim.world.agenda import Agenda
 from reconciler.sim.world.clock import NodeClock
-from reconciler.sim.world.connection import NetworkTimes
 from reconciler.sim.world.errors import BadScript, NodeFailed, NotInTime, SimulationError
 from reconciler.sim.world.faults import VERBS, Fault, Faults, parse
+from reconciler.sim.world.links.connection import NetworkTimes
+from reconciler.sim.world.links.network import Network
+from reconciler.sim.world.links.storage import Reach, Storage
+from reconciler.sim.world.links.store import WorldLeases, WorldStore
+from reconciler.sim.world.links.transport import SimTransport
 from reconciler.sim.world.loop import NodeLoop
-from reconciler.sim.world.network import Network
 from reconciler.sim.world.node import Node, NodePorts, Program
 from reconciler.sim.world.random_faults import RandomFaults
 from reconciler.sim.world.record import Line, Log
-from reconciler.sim.world.storage import Reach, Storage
-from reconciler.sim.world.store import WorldLeases, WorldStore
-from reconciler.sim.world.transport import SimTransport
 from reconciler.sim.world.world import World
 
 __all__ = [

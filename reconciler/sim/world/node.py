@@ -16,13 +16,13 @@ from reconciler.resources.membership import MESH_PORT
 from reconciler.sim.clock import SeededIds
 from reconciler.sim.world.clock import NodeClock, WallClock
 from reconciler.sim.world.errors import SimulationError
+from reconciler.sim.world.links.network import Network
+from reconciler.sim.world.links.storage import Storage
+from reconciler.sim.world.links.store import WorldLeases, WorldStore
+from reconciler.sim.world.links.transport import SimTransport
 from reconciler.sim.world.loop import NodeLoop, NodeTask
-from reconciler.sim.world.network import Network
 from reconciler.sim.world.record import Log
 from reconciler.sim.world.schedule import Schedule
-from reconciler.sim.world.storage import Storage
-from reconciler.sim.world.store import WorldLeases, WorldStore
-from reconciler.sim.world.transport import SimTransport
 
 BOOT_SECONDS = 20.0
 """A host's monotonic clock shows about so much when its daemon starts after power on."""

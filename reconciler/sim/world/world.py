@@ -14,15 +14,15 @@ from random import Random
 from types import TracebackType
 from typing import Any, Self
 
-from reconciler.sim.world.connection import NetworkTimes
 from reconciler.sim.world.errors import NodeFailed, NotInTime, SimulationError
 from reconciler.sim.world.faults import Faults
+from reconciler.sim.world.links.connection import NetworkTimes
+from reconciler.sim.world.links.network import Network
+from reconciler.sim.world.links.storage import Storage
 from reconciler.sim.world.loop import NodeLoop, nobody_running
-from reconciler.sim.world.network import Network
 from reconciler.sim.world.node import Node, NodePorts, Program
 from reconciler.sim.world.record import Log, NodeLogs
 from reconciler.sim.world.schedule import Schedule
-from reconciler.sim.world.storage import Storage
 
 PRODUCTION = ("reconciler", "vcld")
 """Whose log records are the nodes' own."""

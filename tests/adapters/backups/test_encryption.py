@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from reconciler.adapters.backups.engine import back_up
+from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.pruning import YOUNG, prune
 from reconciler.adapters.backups.vcl_restore import Backup, Keyed, Plain, RestoreError, read_key
 from reconciler.adapters.backups.verifying import verify

@@ -8,8 +8,8 @@ import sys
 import time
 from pathlib import Path
 
-from reconciler.adapters.backups.engine import back_up
-from reconciler.adapters.backups.raw_file import RawFileSource
+from reconciler.adapters.backups.making.engine import back_up
+from reconciler.adapters.backups.making.raw_file import RawFileSource
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.adapters.backups.vcl_restore import backups
 from reconciler.adapters.backups.verifying import verify
@@ -19,8 +19,8 @@ MIB = 1 << 20
 CHILD = """
 import sys
 from pathlib import Path
-from reconciler.adapters.backups.engine import back_up
-from reconciler.adapters.backups.raw_file import RawFileSource
+from reconciler.adapters.backups.making.engine import back_up
+from reconciler.adapters.backups.making.raw_file import RawFileSource
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.testing.backups import subject
 print("ready", flush=True)

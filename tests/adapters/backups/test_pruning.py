@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from reconciler.adapters.backups.engine import back_up
+from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.pruning import YOUNG, prune
 from reconciler.adapters.backups.vcl_restore import backups
 from reconciler.adapters.backups.verifying import verify

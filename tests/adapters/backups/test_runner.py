@@ -12,10 +12,10 @@ from threading import Event
 
 import pytest
 
+from reconciler.adapters.backups.opening.to_file import to_file
 from reconciler.adapters.backups.reader import MountedReader
 from reconciler.adapters.backups.runner import ProcessRunner
 from reconciler.adapters.backups.target import MountedTarget
-from reconciler.adapters.backups.to_file import to_file
 from reconciler.adapters.backups.vcl_restore import Backup, RawFile, RestoreError
 from reconciler.resources.backups import BackupTargetSpec
 from reconciler.resources.errors import BackupError, BackupStopped

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from reconciler.adapters.backups.engine import back_up
-from reconciler.adapters.backups.raw_file import RawFileSource
+from reconciler.adapters.backups.making.engine import back_up
+from reconciler.adapters.backups.making.raw_file import RawFileSource
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.testing.backups import subject
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from reconciler.adapters.backups.engine import back_up
+from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.verifying import mend, verify
 from reconciler.sim.backups import SimDisk, SimTarget
 from reconciler.testing.backups import ALONE, prepared, restored, subject

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from reconciler.adapters.disks.directory import DirectoryBackend
-from reconciler.adapters.host.facts import boot_id
+from reconciler.adapters.host.machine.facts import boot_id
 from reconciler.resources.errors import (
     AlreadyExists,
     ImageInvalid,

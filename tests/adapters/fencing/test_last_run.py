@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from reconciler.adapters.fencing.last_run import LastRunFile
-from reconciler.adapters.host.facts import has_guests
+from reconciler.adapters.host.machine.facts import has_guests
 from reconciler.planning.fencing.homecoming import LastRun
 from reconciler.resources.membership import Member
 

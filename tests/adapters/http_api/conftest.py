@@ -12,7 +12,7 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from reconciler.adapters.host.usage import host_usage
+from reconciler.adapters.host.machine.usage import host_usage
 from reconciler.adapters.http_api import ApiServices, build_app, serve
 from reconciler.adapters.http_api.messages.services import Limits
 from reconciler.loops.access.users import Users

@@ -13,10 +13,10 @@ from reconciler.adapters.libvirt import doors
 from reconciler.adapters.libvirt.connection import failures, options
 from reconciler.adapters.libvirt.connection.hints import Ends, Hints
 from reconciler.adapters.libvirt.connection.options import Options, Virtualization
-from reconciler.adapters.libvirt.guests import endings
-from reconciler.adapters.libvirt.guests.details import marked_starting
 from reconciler.adapters.libvirt.guests.files import LOG_LIMIT, Files
-from reconciler.adapters.libvirt.guests.guest import usable
+from reconciler.adapters.libvirt.guests.looking import endings
+from reconciler.adapters.libvirt.guests.looking.details import marked_starting
+from reconciler.adapters.libvirt.guests.looking.guest import usable
 from reconciler.resources.domains import ControllerEvent, Definition, ExitReason
 from reconciler.resources.errors import (
     ControllerUnavailable,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from vcld.homecoming import ShutOut
+from vcld.storeless.homecoming import ShutOut
 
 OWN, HOST = "10.77.0.1:0/100", "10.77.0.1:0/0"
 

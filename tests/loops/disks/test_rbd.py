@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from reconciler.adapters.host.clock import SystemClock, SystemIds
-from reconciler.loops.disks.clients import NetworkClients
+from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason
 from reconciler.resources.errors import ImageInUse

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from reconciler.planning.packing.demands import VmDemand
 from reconciler.planning.packing.plans import Balancing, Kind, Mode, Plan, Policy, plan
 from reconciler.planning.packing.problem import build
-from reconciler.planning.packing.reserving import shortage
+from reconciler.planning.packing.search.reserving import shortage
 from reconciler.planning.packing.state import State
 from tests.planning.packing.clusters import clusters
 from tests.planning.packing.rules import Cluster, broken

@@ -11,7 +11,7 @@ from random import Random
 from reconciler.ports.clock import Clock
 from reconciler.ports.transport import Endpoint
 from reconciler.sim.world import NodePorts, SimTransport, World, WorldLeases, WorldStore
-from reconciler.sim.world.storage import Storage
+from reconciler.sim.world.links.storage import Storage
 from reconciler.testing.leases_contract import LeasesContract
 from reconciler.testing.store_contract import StoreContract
 from reconciler.testing.transport_contract import TransportContract

@@ -13,7 +13,7 @@ from aiohttp import web
 from reconciler.loops.access.users import Users
 from reconciler.loops.adoption.adopting import Adoptions
 from reconciler.loops.backups.desk import BackupDesk
-from reconciler.loops.disks.unlocking import DiskLocks
+from reconciler.loops.disks.access.unlocking import DiskLocks
 from reconciler.loops.fencing.confirmations import Confirmations
 from reconciler.loops.guests.intents import Intents
 from reconciler.loops.logs.cluster_log import ClusterLog

@@ -7,7 +7,7 @@ from aiohttp import web
 from reconciler.adapters.http_api.messages import requests
 from reconciler.adapters.http_api.messages.errors import BadRequest, json_response
 from reconciler.adapters.http_api.messages.services import SERVICES
-from reconciler.loops.disks.unlocking import DiskLocks
+from reconciler.loops.disks.access.unlocking import DiskLocks
 from reconciler.resources.codec import encode
 from reconciler.resources.errors import ConflictError
 from reconciler.resources.kinds import Kind

@@ -14,7 +14,7 @@ import libvirt
 
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.workers import Ticket
-from reconciler.adapters.libvirt.guests.domains import by_name, is_active
+from reconciler.adapters.libvirt.guests.looking.domains import by_name, is_active
 from reconciler.domainxml import metadata
 from reconciler.domainxml.adopting.rest import VARIABLES
 from reconciler.domainxml.elements import child, children

@@ -15,7 +15,7 @@ import libvirt
 
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.workers import Ticket
-from reconciler.domainxml import hotplug
+from reconciler.domainxml.changing import hotplug
 from reconciler.domainxml.parse import DomainXmlInvalid
 from reconciler.resources.changes import (
     AttachDisk,

@@ -16,8 +16,8 @@ import libvirt
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.link import Link
 from reconciler.adapters.libvirt.connection.pool import close
-from reconciler.adapters.libvirt.guests.domains import by_name
 from reconciler.adapters.libvirt.guests.files import Files
+from reconciler.adapters.libvirt.guests.looking.domains import by_name
 from reconciler.resources.errors import AlreadyExists, ControllerUnavailable, NotFound
 
 _CHUNK = 16 << 10

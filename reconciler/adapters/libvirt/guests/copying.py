@@ -12,7 +12,7 @@ import libvirt
 
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.workers import Ticket
-from reconciler.domainxml import hotplug
+from reconciler.domainxml.changing import hotplug
 from reconciler.resources.domains import AttachedDisk
 from reconciler.resources.errors import ChangeRefused
 

@@ -15,7 +15,7 @@ from typing import Any
 import libvirt
 
 from reconciler.adapters.libvirt.connection.workers import Ticket
-from reconciler.adapters.libvirt.guests.details import ISOLATED_KEY, ISOLATED_NAMESPACE
+from reconciler.adapters.libvirt.guests.looking.details import ISOLATED_KEY, ISOLATED_NAMESPACE
 
 _RUNS = frozenset((libvirt.VIR_DOMAIN_RUNNING, libvirt.VIR_DOMAIN_BLOCKED))
 _JOBS = frozenset((libvirt.VIR_DOMAIN_JOB_BOUNDED, libvirt.VIR_DOMAIN_JOB_UNBOUNDED))

@@ -17,8 +17,10 @@ from reconciler.adapters.libvirt.connection.link import Link, Session
 from reconciler.adapters.libvirt.connection.options import Options
 from reconciler.adapters.libvirt.connection.outstanding import Call, Epoch, Outstanding
 from reconciler.adapters.libvirt.connection.workers import Ticket
-from reconciler.adapters.libvirt.guests import adopting, changing, copying, endings, isolating
-from reconciler.adapters.libvirt.guests.details import (
+from reconciler.adapters.libvirt.guests import adopting, changing, copying, isolating
+from reconciler.adapters.libvirt.guests.files import Files
+from reconciler.adapters.libvirt.guests.looking import endings
+from reconciler.adapters.libvirt.guests.looking.details import (
     ARRIVED_KEY,
     ARRIVED_NAMESPACE,
     ISOLATED_KEY,
@@ -28,9 +30,8 @@ from reconciler.adapters.libvirt.guests.details import (
     DetailsCache,
     marked_starting,
 )
-from reconciler.adapters.libvirt.guests.domains import Reader, by_name, by_uuid, is_active
-from reconciler.adapters.libvirt.guests.files import Files
-from reconciler.adapters.libvirt.guests.processes import Processes
+from reconciler.adapters.libvirt.guests.looking.domains import Reader, by_name, by_uuid, is_active
+from reconciler.adapters.libvirt.guests.looking.processes import Processes
 from reconciler.domainxml.building.build import build
 from reconciler.domainxml.host import HostProfile
 from reconciler.domainxml.parse import DomainXmlInvalid

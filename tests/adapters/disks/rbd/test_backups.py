@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 import rbd
 
-from reconciler.adapters.backups.engine import back_up
-from reconciler.adapters.backups.meter import Effort
+from reconciler.adapters.backups.making.engine import back_up
+from reconciler.adapters.backups.making.meter import Effort
 from reconciler.adapters.backups.vcl_restore import Backup, Plain, restore
 from reconciler.adapters.disks.rbd import Clusters, Limits
 from reconciler.adapters.disks.rbd.backups import restored_image, snapshot_source

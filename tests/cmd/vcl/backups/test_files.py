@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from vcl.main import main
 
-from reconciler.adapters.backups.engine import back_up
+from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.sim.backups import SimDisk
 from reconciler.testing.backups import ALONE, subject
