@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from reconciler.adapters.ceph.blocklist import YEARS, Entries, parse, wanted_entries
-from reconciler.adapters.ceph.commands import MonCommands
+from reconciler.adapters.ceph.commands import THREADS, MonCommands
 from reconciler.adapters.fencing.ceph_images import Trouble, break_locks, users
 from reconciler.ports.fencer import Guard
 from reconciler.resources.errors import FenceFailed
@@ -30,6 +30,10 @@ from reconciler.resources.images import RbdIdentity
 
 _LOOK = 0.1
 """Seconds between looks whether an entry has come or gone."""
+_AT_ONCE = THREADS // 2
+"""Images that are worked on; the other threads are for the monitors."""
+
+T = TypeVar("T")
 
 
 class CephBlocklistFencer:
@@ -95,21 +99,16 @@ class CephBlocklistFencer:
     async def break_locks(self, order: FenceOrder, guard: Guard, *, timeout: float) -> tuple[str, ...]:
         """See Fencer."""
         deadline = time.monotonic() + timeout
-        images = self._images(order)
-        if not images:
+        if not self._images(order):
             return ()
-        entries = await self._check_users(order, deadline)
-        broken: list[str] = []
-        for image in images:
-            held = await self._at_image(image, deadline)
-            fenced = frozenset(address for address in held if entries.covers(address))
-            if not fenced:
-                continue
+        fenced = await self._check_users(order, deadline)
+
+        async def free(image: RbdIdentity) -> tuple[str, ...]:
             await guard()
-            broken += await self._call_image(
-                partial(break_locks, image=image, fenced=fenced), image, deadline
-            )
-        return tuple(broken)
+            return await self._call_image(partial(break_locks, fenced=fenced[image]), image, deadline)
+
+        broken = await _of_each([image for image, held in fenced.items() if held], free)
+        return tuple(lock for locks in broken.values() for lock in locks)
 
     async def lift(self, order: FenceOrder, guard: Guard, *, clients: bool, timeout: float) -> None:
         """See Fencer."""
@@ -212,34 +211,33 @@ class CephBlocklistFencer:
 
     async def _observed(self, order: FenceOrder, hosts: tuple[str, ...], deadline: float) -> set[str]:
         """Clients at the node's addresses that have an image of it open or locked, recorded or not."""
-        found: set[str] = set()
-        for image in self._images(order):
-            for address in await self._at_image(image, deadline):
-                if f"{address.rpartition(':')[0]}:0/0" in hosts:
-                    found.add(address)
-        return found
+        found = frozenset[str]().union(*(await self._users(order, deadline)).values())
+        return {address for address in found if f"{address.rpartition(':')[0]}:0/0" in hosts}
 
-    async def _check_users(self, order: FenceOrder, deadline: float) -> Entries:
-        """Every watcher and lock owner of the images is in the list, for years (rule 11)."""
+    async def _check_users(self, order: FenceOrder, deadline: float) -> dict[RbdIdentity, frozenset[str]]:
+        """The watchers and lock owners of each image, all of whom are in the list, for years (rule 11)."""
         entries = await self._read(deadline)
-        for image in self._images(order):
-            free = sorted(a for a in await self._at_image(image, deadline) if not entries.covers(a))
+        found = await self._users(order, deadline)
+        for image, addresses in found.items():
+            free = sorted(address for address in addresses if not entries.covers(address))
             if free:
                 where = ", ".join(free)
                 raise FenceFailed(
                     f"the image {image.where} is open at {where}, which is no known client of {order.node}",
                     cure="end that client, or wait until it has closed the image",
                 )
-        return entries
+        return found
 
-    async def _at_image(self, image: RbdIdentity, deadline: float) -> frozenset[str]:
-        found = await self._call_image(partial(users, image=image), image, deadline)
-        return frozenset(map(canonical, found.addresses))
+    async def _users(self, order: FenceOrder, deadline: float) -> dict[RbdIdentity, frozenset[str]]:
+        found = await _of_each(self._images(order), lambda image: self._call_image(users, image, deadline))
+        return {image: each.addresses for image, each in found.items()}
 
-    async def _call_image(self, work: Any, image: RbdIdentity, deadline: float) -> Any:
-        def guarded(cluster: Any) -> Any:
+    async def _call_image(
+        self, work: Callable[[Any, RbdIdentity], T], image: RbdIdentity, deadline: float
+    ) -> T:
+        def guarded(cluster: Any) -> T:
             try:
-                return work(cluster)
+                return work(cluster, image)
             except Trouble as error:
                 raise FenceFailed(
                     f"the image {image.where} cannot be looked at by client.{self._commands.user}: {error}",
@@ -247,6 +245,25 @@ class CephBlocklistFencer:
                 ) from error
 
         return await self._commands.call(guarded, _left(deadline))
+
+
+async def _of_each(
+    images: Sequence[RbdIdentity], work: Callable[[RbdIdentity], Awaitable[T]]
+) -> dict[RbdIdentity, T]:
+    """Several at a time: all VMs of the host wait for the last one. The first failure ends the rest."""
+    turn = asyncio.Semaphore(_AT_ONCE)
+
+    async def one(image: RbdIdentity) -> T:
+        async with turn:
+            return await work(image)
+
+    tasks = {image: asyncio.create_task(one(image)) for image in dict.fromkeys(images)}
+    try:
+        return {image: await task for image, task in tasks.items()}
+    finally:
+        for task in tasks.values():
+            task.cancel()
+        await asyncio.gather(*tasks.values(), return_exceptions=True)
 
 
 def _left(deadline: float) -> float:

@@ -175,6 +175,26 @@ async def test_a_fenced_clients_writes_fail_and_stay_failing_and_its_lock_is_bro
         heir.close()
 
 
+async def test_of_more_images_than_are_worked_on_at_a_time_none_is_passed_over(
+    private_ceph: Any, fencer: CephBlocklistFencer
+) -> None:
+    async def deposed() -> None:
+        raise ConflictError("another master has taken over")
+
+    with contextlib.ExitStack() as opened:
+        conf = str(private_ceph.conf)
+        guests = [opened.enter_context(contextlib.closing(Zombie(conf, f"many-{n}"))) for n in range(12)]
+        clients, images = [guest.address for guest in guests], tuple(guest.identity for guest in guests)
+        with pytest.raises(FenceFailed, match=f"is open at {clients[-1]}"):
+            await fence(fencer, order(*clients[:-1], images=images))
+        what = order(*clients, images=images)
+        await fence(fencer, what)
+        with pytest.raises(ConflictError):
+            await fencer.break_locks(what, deposed, timeout=T)
+        broken = await fencer.break_locks(what, CountingGuard(), timeout=T)
+        assert [words.rpartition(" ")[2] for words in broken] == clients
+
+
 async def test_an_entry_that_ends_soon_is_replaced_by_one_that_lasts_because_adding_does_not_extend_it(
     private_ceph: Any, fencer: CephBlocklistFencer
 ) -> None:
