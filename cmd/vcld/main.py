@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
+import contextlib
 import faulthandler
 import gc
 import logging
+import os
 import signal
 import sys
 from pathlib import Path
@@ -96,7 +99,19 @@ def main() -> None:
     # Ceph's and libvirt's libraries can crash the process or hang in it: its log then says where.
     faulthandler.enable()
     faulthandler.register(signal.SIGALRM, chain=True)
-    app()
+    try:
+        app()
+    except SystemExit as end:
+        atexit.register(_leave, int(end.code or 0))
+        raise
+
+
+def _leave(status: int) -> None:
+    """Once Python has waited for its threads, and before libraries take themselves apart: a call that was
+    given up, such as one that dials a Ceph that is away, is still in librados, and would crash the end."""
+    with contextlib.suppress(OSError):
+        sys.stdout.flush()
+    os._exit(status)
 
 
 if __name__ == "__main__":

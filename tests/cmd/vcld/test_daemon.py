@@ -341,6 +341,14 @@ def test_while_its_store_cannot_be_reached_the_daemon_says_so_and_ends_when_told
     assert not node.socket.exists()
 
 
+def test_libraries_are_not_taken_apart_under_their_threads_at_the_end(node) -> None:
+    """librados crashes of that now and then, while it dials. This library always does."""
+    fragile = "import ctypes; c = ctypes.CDLL(None); c.__cxa_atexit(c.abort, None, None)"
+    node.program = [sys.executable, "-c", f"{fragile}; from vcld.main import main; main()"]
+    node.start()
+    assert node.end() == 0
+
+
 def test_one_node_alone_shows_its_cluster_and_what_does_not_agree(node) -> None:
     node.start()
     node.save("web")
