@@ -113,10 +113,10 @@ class OsdWatch:
             self._say(node, verdict.reason)
             return
         told = self._told.setdefault(node, deque(maxlen=MOST))
-        if (node, "down") not in self._done and too_often(told, now):
-            self._say(node, f"they were {MOST} times in ten minutes, and each time came up again")
-            return
         if self._due(node, "down", now):
+            if (node, "down") not in self._done and too_often(told, now):
+                self._say(node, f"they were {MOST} times in ten minutes, and each time came up again")
+                return
             self._begin(node, "down", lambda: self._tell(sight, osds, verdict, dead=False))
         if self._is_dead(sight) and self._due(node, "dead", now):
             self._begin(node, "dead", lambda: self._tell(sight, osds, verdict, dead=True))

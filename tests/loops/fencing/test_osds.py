@@ -42,9 +42,9 @@ def parse(path: str, data: bytes) -> ParsedFile:
 
 class Site:
     """Three hosts, each with an OSD. While the map shows one up whose host is off, the store stalls for
-    all."""
+    all. `monitors`: seconds that they need for a command."""
 
-    def __init__(self, world: World, *, on: bool = True, power: bool = False) -> None:
+    def __init__(self, world: World, *, on: bool = True, power: bool = False, monitors: float = 0.1) -> None:
         self.world = world
         self.switched_off: list[str] = []
         self._stalled_until: float | None = None
@@ -53,7 +53,11 @@ class Site:
         if power:
             self._fencers += (SimPowerFencer(self._switch_off),)
         self.cluster = SimCluster(
-            world, NAMES, parse, fencers=lambda _: self._fencers, osds=lambda _: SimOsds(self.map)
+            world,
+            NAMES,
+            parse,
+            fencers=lambda _: self._fencers,
+            osds=lambda _: SimOsds(self.map, delay=monitors),
         )
         self.map = SimOsdMap(where={n: world.node(name).address for n, name in enumerate(NAMES)})
         self.cluster.found()
@@ -159,11 +163,12 @@ def test_a_node_that_one_other_still_hears_keeps_its_osds_and_its_power(world: W
 
 @pytest.mark.slow
 def test_osds_that_come_up_again_each_time_are_soon_left_alone(world: World) -> None:
-    site = Site(world)
-    for _ in range(MOST + 2):
+    site = Site(world, monitors=1.5)
+    for number in range(MOST + 2):
         world.network.isolate("r3")
         world.storage.cut("r3")
         world.run_for(8.0)
+        assert bool(world.log.said("each time came up again")) == (number >= MOST)
         world.network.heal()
         world.storage.heal()
         site.map.up.add(2)
