@@ -11,6 +11,7 @@ vcld tells of a node's OSDs no more than three times in ten minutes. Cases:
     separate        Ceph on a machine of its own
     recommended     Ceph on the nodes, with the settings that vcl doctor recommends, and markOsdsDown
     proof           the same, and a fence agent (a stub of the protocol) that proves that the host is off
+    fastest         as recommended, with the shorter leases of docs/ceph.md
     defaults        Ceph on the nodes, at its own settings, without markOsdsDown
 
 The steps are those that the failover's record tells, in seconds since the node's last sign of life (up to
@@ -106,6 +107,7 @@ CASES = (
     Case(name="separate", layout="separate", median=6.0, worst=7.0),
     Case(name="recommended", layout="hyperconverged", mark=True, median=9.0),
     Case(name="proof", layout="hyperconverged", mark=True, proof=True, median=9.0),
+    Case(name="fastest", layout="hyperconverged", ceph="fastest", mark=True, median=9.0),
     Case(name="defaults", layout="hyperconverged", ceph="defaults", median=40.0),
 )
 

@@ -17,11 +17,12 @@ IMPATIENCE: Mapping[str, object] = {
     "mon_client_hunt_interval": 1,
     "mon_client_hunt_interval_backoff": 1,
     "objecter_tick_interval": 0.5,
-    "objecter_timeout": 1,
+    "objecter_timeout": 0.1,
 }
 """A client whose monitor died looks for another one within seconds; one whose OSD does not answer asks for
 the newest map. By default it does so after 10 s: with a shorter limit for each operation it never would, and
-would go on asking an OSD that has long been marked down."""
+would go on asking an OSD that has long been marked down. An idle client is sent no maps, so in a failover the
+fencer's and the pools' first question may go to the dead host; asking for a map costs next to nothing."""
 
 FENCE_SECONDS = 10 * 365 * 86400
 """How long an entry of the blocklist lasts (SAFETY rule 11): a client that outlived its entry would write

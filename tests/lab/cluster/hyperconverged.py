@@ -24,16 +24,28 @@ from .storage import Storage, ceph
 
 MONITORS = "abc"
 PORT = 6789
-_FAST = """\
-osd heartbeat grace = 8
-osd heartbeat interval = 2
-mon lease = 2
-mon election timeout = 2
-paxos propose interval = 0.25
-mon client ping interval = 2
-mon client ping timeout = 4
-"""
-"""What docs/ceph.md recommends for such hosts."""
+_RECOMMENDED = {
+    "osd_heartbeat_grace": 8,
+    "osd_heartbeat_interval": 2,
+    "mon_lease": 2,
+    "mon_election_timeout": 2,
+    "paxos_propose_interval": 0.25,
+    "mon_client_ping_interval": 2,
+    "mon_client_ping_timeout": 4,
+}
+_FASTER = {
+    "mon_lease": 1,
+    "mon_election_timeout": 1,
+    "mon_client_ping_interval": 1,
+    "mon_client_ping_timeout": 2,
+    "osd_pool_default_read_lease_ratio": 0.4,
+}
+_FAST = {
+    CephSettings.DEFAULTS: {},
+    CephSettings.RECOMMENDED: _RECOMMENDED,
+    CephSettings.FASTEST: _RECOMMENDED | _FASTER,
+}
+"""What docs/ceph.md names for such hosts."""
 _CONF = """\
 [mgr]
 mgr stats period = 1
@@ -168,7 +180,7 @@ class SpreadStorage(Storage):
     def _prepare(self) -> None:
         """Configurations on all machines, the keys, and the monitors' data."""
         fsid = str(uuid.uuid4())
-        fast = _FAST if self._settings is CephSettings.RECOMMENDED else ""
+        fast = "".join(f"{name} = {value}\n" for name, value in _FAST[self._settings].items())
         for host in (self.host, *self._nodes):
             place = host.dir / "c"
             place.mkdir(exist_ok=True)

@@ -20,10 +20,11 @@ class Layout(StrEnum):
 
 
 class CephSettings(StrEnum):
-    """Of a hyperconverged Ceph: as it comes, or as docs/ceph.md recommends."""
+    """Of a hyperconverged Ceph: as it comes, as docs/ceph.md recommends, or the fastest that it names."""
 
     DEFAULTS = "defaults"
     RECOMMENDED = "recommended"
+    FASTEST = "fastest"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
