@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
@@ -110,13 +109,13 @@ async def test_a_file_saved_on_one_node_is_on_every_node_byte_for_byte(cluster: 
 async def test_another_node_has_a_save_at_once_and_without_polling(cluster: Cluster) -> None:
     loops = [asyncio.create_task(world.sync.run()) for world in cluster.nodes.values()]
     await asyncio.sleep(0.05)
-    began = time.monotonic()
+    began = asyncio.get_running_loop().time()
     cluster["r1"].files["web.yaml"] = WEB
     cluster["r1"].memory.hint()
     async with asyncio.timeout(30):
         while cluster["r3"].files.get("web.yaml") != WEB:
             await asyncio.sleep(0.002)
-    took = time.monotonic() - began
+    took = asyncio.get_running_loop().time() - began
     for loop in loops:
         loop.cancel()
     await asyncio.gather(*loops, return_exceptions=True)
