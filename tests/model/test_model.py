@@ -34,13 +34,14 @@ pytestmark = [
 ]
 
 
-def check(where: Path, values: dict[str, int], *, cycles: bool = False) -> str:
-    """What the checker says. `cycles`: it looks for a run that never ends, and not for broken asserts."""
+def check(where: Path, values: dict[str, int], *, cycles: bool = False, optimize: int = 1) -> str:
+    """What the checker says. `cycles`: it looks for a run that never ends, and not for broken asserts. A
+    search that ends at its first finding is shorter than the work of an optimizing compiler."""
     defines = [f"-D{name}={value}" for name, value in values.items()]
     how, option = ("-DNP", "-l") if cycles else ("-DSAFETY", "-E")
     for command in (
         ["spin", "-a", *defines, str(MODEL)],
-        ["gcc", "-w", "-O2", "-DMEMLIM=2000", how, "-o", "pan", "pan.c"],
+        ["gcc", "-w", f"-O{optimize}", "-DMEMLIM=2000", how, "-o", "pan", "pan.c"],
     ):
         subprocess.run(command, cwd=where, check=True, capture_output=True, timeout=600)
     done = subprocess.run(
@@ -64,7 +65,7 @@ def test_the_image_has_one_writer_and_the_vm_runs_in_the_end(tmp_path: Path, fau
 
 @pytest.mark.parametrize("step", WITHOUT)
 def test_without_the_step_something_goes_wrong(tmp_path: Path, step: str) -> None:
-    assert "assertion violated" in check(tmp_path, {**WITHOUT[step], step: 0})
+    assert "assertion violated" in check(tmp_path, {**WITHOUT[step], step: 0}, optimize=0)
 
 
 @pytest.mark.parametrize("net", ["COVERED", "EMPTY_FIRST"])
