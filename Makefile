@@ -34,7 +34,7 @@ check: ## the quick part of `make test`: two to three minutes
 	@$(MAKE) --no-print-directory -j2 lint types layers compiled
 	@$(MAKE) --no-print-directory unit
 
-changed: lint types layers ## the quick tests near a change: of what differs from main, or came with the last commit
+changed: lint types layers ## the tests near a change, but for real guests: of what differs from main, or came with the last commit
 	@$(BIN)/python tools/changed.py
 
 # Files that name neither are not read: to collect all tests takes longer than most labs need to start.

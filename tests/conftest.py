@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib.util
 import signal
 import sys
@@ -48,3 +49,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         if _fixtures.kind(item) is None and (name := _fixtures.shared(item)):
             item.add_marker(pytest.mark.xdist_group(name))
     items.sort(key=lambda item: _fixtures.shared(item) == "")
+
+
+def pytest_collection_finish() -> None:
+    """Thousands of tests and their modules stay to the end: the collector need not walk them."""
+    gc.freeze()

@@ -1,9 +1,9 @@
-"""Runs the quick tests that are near a change (`make changed`), and says which, and what it left out.
+"""Runs the tests near a change that need no real guests (`make changed`); says which, and what it left out.
 
 The change is what differs from where the branch left main; on main, what the last commit and the working
 tree brought. A test is near when it imports a changed module, or one that imports it, or when its folder
 mirrors that of a changed file: the command line and data reach what no import shows. In more steps the
-simulation reaches nearly everything, in minutes; that is for `make check`.
+simulation reaches nearly everything, in minutes; that is for `make test`.
 """
 
 from __future__ import annotations
@@ -24,8 +24,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[1]
 TESTS = ROOT / "tests"
 PACKAGES = {"reconciler": ROOT, "vcl": ROOT / "cmd", "vcld": ROOT / "cmd"}
-LONG = re.compile(r"\bmark\.(slow|libvirt|ceph)\b")
-QUICK = "not slow and not libvirt and not ceph"
+REAL = re.compile(r"\bmark\.(libvirt|ceph)\b")
 
 
 def changed() -> list[Path]:
@@ -144,21 +143,21 @@ def _listed(files: Iterable[Path]) -> str:
 def main() -> int:
     files = changed()
     near, far, alone = touched(files)
-    long = {test for test in near if LONG.search(test.read_text(encoding="utf-8"))}
+    real = {test for test in near if REAL.search(test.read_text(encoding="utf-8"))}
     print(
         f"{len(files)} changed files, {len(near)} test files near them:{_listed(near) or ' none'}", flush=True
     )
     code = 0
     if near:
         workers = min(4, len(near) // 4)  # more than one only where they save more than their start takes
-        command = [sys.executable, "-m", "pytest", f"-n{workers}", "-m", QUICK, *map(str, sorted(near))]
-        code = subprocess.call(command, cwd=ROOT)
+        command = [sys.executable, "-m", "pytest", f"-n{workers}", "-m", "not libvirt and not ceph"]
+        code = subprocess.call([*command, *map(str, sorted(near))], cwd=ROOT)
     if alone:
         print(f"no test is known for:{_listed(alone)}")
     if far:
-        print(f"left out, for `make check`: {len(far)} test files further away")
-    if long:
-        print(f"left out, for `make test`: what takes long or needs real guests in{_listed(long)}")
+        print(f"left out, for `make test`: {len(far)} test files further away")
+    if real:
+        print(f"left out, for `make test`: what needs real guests in{_listed(real)}")
     return 0 if code == pytest.ExitCode.NO_TESTS_COLLECTED else code
 
 

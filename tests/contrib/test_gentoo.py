@@ -9,6 +9,8 @@ import sys
 import tomllib
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 (EBUILD,) = ROOT.glob("contrib/gentoo/app-emulation/vcl/*.ebuild")
 PORTAGE = r"""
@@ -49,6 +51,7 @@ def test_the_ebuild_asks_for_the_python_packages_that_vcl_needs(tmp_path: Path) 
     assert EBUILD.stem == f"vcl-{project['version']}"
 
 
+@pytest.mark.slow
 def test_the_ebuild_installs_services_that_find_vcl_and_let_its_group_in(tmp_path: Path) -> None:
     source, made = tmp_path / "source", tmp_path / "made"
     for name in ("contrib", "docs", "manifests", "tools"):

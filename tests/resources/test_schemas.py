@@ -252,6 +252,7 @@ def assert_decodes_if_valid(kind: Kind, spec: Any) -> bool:
     return valid
 
 
+@pytest.mark.slow
 @every_kind
 @settings(max_examples=20, suppress_health_check=list(HealthCheck))
 @given(data=st.data())

@@ -14,26 +14,7 @@ from reconciler.resources.manifest import ParsedFile, parse_manifest
 from reconciler.sim.scenarios.scenario import parse_script, run
 
 FOLDERS = sorted(path.parent for path in Path(__file__).parent.glob("*/script"))
-LONG = (
-    "better-rank-flaps",
-    "bridge",
-    "clock-jumps",
-    "clocks-drift",
-    "crashes-everywhere",
-    "crashes-on-one-node",
-    "five-nodes-two-dead",
-    "flapping-link",
-    "halves-master-in-majority",
-    "halves-master-in-minority",
-    "long-absence",
-    "maintenance-and-master-dies",
-    "master-isolated-from-mesh",
-    "master-loses-power",
-    "master-paused-for-a-minute",
-    "nine-nodes",
-    "rebalance",
-)
-"""Those that take longer: not among the quick ones."""
+QUICK = ("cold-start", "conflicting-saves", "daemon-killed", "late-write-of-old-master", "migrate")
 SCHEMAS = load_schemas()
 
 
@@ -44,7 +25,7 @@ def parse(path: str, data: bytes) -> ParsedFile:
 @pytest.mark.parametrize(
     "folder",
     [
-        pytest.param(folder, id=folder.name, marks=(pytest.mark.slow,) if folder.name in LONG else ())
+        pytest.param(folder, id=folder.name, marks=() if folder.name in QUICK else pytest.mark.slow)
         for folder in FOLDERS
     ],
 )

@@ -15,6 +15,9 @@ from reconciler.sim.guests.guests import Life
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 SCHEMAS = load_schemas()
 
 

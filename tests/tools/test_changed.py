@@ -10,6 +10,9 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
+
 ROOT = Path(__file__).resolve().parents[2]
 GUEST = """\
 import pytest
@@ -92,7 +95,7 @@ def test_what_imports_a_changed_module_is_run_but_no_real_guest_and_nothing_far_
     said = project.changed()
     assert "1 changed files, 3 test files near them:" in said
     assert "2 passed" in said
-    assert "left out, for `make check`: 1 test files further away" in said
+    assert "left out, for `make test`: 1 test files further away" in said
     assert said.endswith("real guests in\n  tests/lab/test_guest.py\n")
 
 

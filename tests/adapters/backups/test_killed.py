@@ -8,12 +8,17 @@ import sys
 import time
 from pathlib import Path
 
+import pytest
+
 from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.making.raw_file import RawFileSource
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.adapters.backups.vcl_restore import backups
 from reconciler.adapters.backups.verifying import verify
 from reconciler.testing.backups import restored, subject
+
+pytestmark = pytest.mark.slow
+
 
 MIB = 1 << 20
 CHILD = """

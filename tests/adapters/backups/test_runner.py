@@ -23,6 +23,9 @@ from reconciler.resources.images import Restored
 from reconciler.resources.virtualmachine import DiskFormat
 from reconciler.testing.backup_runner_contract import BackupRunnerContract, quietly
 
+pytestmark = pytest.mark.slow
+
+
 MIB = 1 << 20
 
 

@@ -8,6 +8,9 @@ from typing import Any
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
+
 WORDS = {"kind": "virtualmachines", "path": "web.yaml", "file": "index.html"}
 QUERY = [
     "as",

@@ -14,6 +14,9 @@ import pytest
 
 from reconciler.adapters.membership.trust.pki import make_ca
 
+pytestmark = pytest.mark.slow
+
+
 DEAD = 9
 """A port at which nobody listens."""
 LISTENS = "0A"

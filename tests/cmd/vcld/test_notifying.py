@@ -5,6 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import pytest
+
+pytestmark = pytest.mark.slow
+
+
 CLUSTER = """\
 apiVersion: vcl/v1
 kind: Cluster

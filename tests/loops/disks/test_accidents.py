@@ -12,6 +12,9 @@ from reconciler.resources.kinds import Kind
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, default_pool, pool, vm
 
+pytestmark = pytest.mark.slow
+
+
 DATA = "{name: data, size: 1Gi, pool: files, image: data}"
 
 

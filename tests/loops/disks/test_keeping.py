@@ -17,6 +17,9 @@ from reconciler.sim.world import World
 from tests.loops.disks.test_accidents import IMAGE
 from tests.loops.people import ROOT, People, pool, vm
 
+pytestmark = pytest.mark.slow
+
+
 CLONE = "{name: root, pool: files, format: qcow2, source: {image: golden}}"
 
 

@@ -13,6 +13,8 @@ from reconciler.sim.world import World
 from tests.loops.disks.test_accidents import IMAGE
 from tests.loops.people import ROOT, People, pool, vm
 
+pytestmark = pytest.mark.slow
+
 
 class Templates(People):
     """`golden` is off, and has a snapshot `s`."""

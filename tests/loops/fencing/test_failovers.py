@@ -26,6 +26,9 @@ from reconciler.sim.fencer import SimBlocklist, SimCephFencer
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 SCHEMAS = load_schemas()
 VMS = ("vm1", "vm2", "vm3", "vm4", "vm5", "vm6")
 
@@ -169,7 +172,6 @@ def test_a_dead_node_s_failover_has_every_line_and_outlives_the_return(world: Wo
     assert after.marks[-1].step is StepName.CLEAR
 
 
-@pytest.mark.slow
 def test_the_next_master_goes_on_with_the_timeline_by_what_it_heard_itself(world: World) -> None:
     site = Site(world, 5)
     victim = next(node for node in ("r5", "r4", "r3") if site.on(node))
@@ -199,7 +201,6 @@ def test_a_failover_is_an_object_that_people_can_ask_for(world: World) -> None:
     assert set(status["seconds"]) >= {"detected", "fenced", "settled", "released", "running"}
 
 
-@pytest.mark.slow
 def test_without_a_proof_vms_wait_and_say_so_until_a_person_knows_better(world: World) -> None:
     site = Site(world, manual=True)
     victim = next(node for node in ("r2", "r3") if site.on(node))

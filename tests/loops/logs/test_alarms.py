@@ -13,6 +13,9 @@ from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
 
+pytestmark = pytest.mark.slow
+
+
 VM = """apiVersion: vcl/v1
 kind: VirtualMachine
 metadata: {name: web}

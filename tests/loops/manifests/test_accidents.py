@@ -13,6 +13,9 @@ from reconciler.resources.records import SpecRecord, load
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, vm
 
+pytestmark = pytest.mark.slow
+
+
 WEB = "/files/web.root.raw"
 DB = "/files/db.root.raw"
 BOTH = vm("web", ROOT, deletionPolicy="Delete") + "---\n" + vm("db", ROOT, deletionPolicy="Delete")

@@ -27,6 +27,9 @@ from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
 from tests.loops.people import pool
 
+pytestmark = pytest.mark.slow
+
+
 NODES = ("r1", "r2", "r3")
 MAINTENANCE = "apiVersion: vcl/v1\nkind: Node\nmetadata: {{name: {}}}\nspec: {{maintenance: {}}}\n"
 

@@ -28,6 +28,9 @@ from reconciler.testing.confirming import manual_fencer
 from reconciler.testing.manifests import parse
 from tests.loops.people import pool
 
+pytestmark = pytest.mark.slow
+
+
 T = TypeVar("T")
 
 NODES = ("r1", "r2", "r3")

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
-from typing import Any
 
 import pytest
 
@@ -32,6 +31,9 @@ from reconciler.sim.site.ports import SiteGuests
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
 
+pytestmark = pytest.mark.slow
+
+
 NODES = ("r1", "r2", "r3")
 VM = (
     b"apiVersion: vcl/v1\nkind: VirtualMachine\nmetadata: {name: web}\n"
@@ -42,11 +44,6 @@ VM = (
 
 OF_A_MIGRATION = (keys.MIGRATIONS, keys.MIGRATING, keys.CLAIMS)
 MOMENTS = ("migration:Open", "migration:Go", "copying", "held", "complete", "migration:Settle", "settled")
-
-
-def sample(*quick: str, of: tuple[str, ...] = MOMENTS) -> list[Any]:
-    """The moments as parameters; those that are not `quick` belong to the slow tests."""
-    return [each if each in quick else pytest.param(each, marks=pytest.mark.slow) for each in of]
 
 
 class Lab:
@@ -159,7 +156,7 @@ def test_a_guest_moves_with_its_memory_and_its_downtime_is_short(lab: Lab) -> No
     assert set(lab.points) == {"migration:Open", "migration:Go", "migration:Settle"}
 
 
-@pytest.mark.parametrize("stage", sample(Stage.HOLD, Stage.CONFIRM, of=tuple(Stage)))
+@pytest.mark.parametrize("stage", Stage)
 def test_wherever_the_hypervisor_breaks_off_the_guest_goes_on(lab: Lab, stage: Stage) -> None:
     lab.cluster.wire.breaks["web"] = stage
     lab.migrate()
@@ -203,7 +200,7 @@ def at(lab: Lab, moment: str, do: Callable[[], object]) -> None:
     lab.world.run_until(lambda: bool(done), 30.0, f"it has come to {moment}")
 
 
-@pytest.mark.parametrize("moment", sample("copying", "complete"))
+@pytest.mark.parametrize("moment", MOMENTS)
 @pytest.mark.parametrize("who", ["source", "target", "master"])
 def test_whichever_daemon_is_killed_at_whatever_moment_one_copy_runs_in_the_end(
     lab: Lab, who: str, moment: str
@@ -279,7 +276,6 @@ def test_a_guest_that_keeps_changing_some_memory_stands_still_for_a_little_longe
     assert job.passes > QUIET_PASSES
 
 
-@pytest.mark.slow
 def test_a_guest_whose_memory_is_never_copied_goes_on_where_it_was(lab: Lab) -> None:
     begin_restless(lab, b"Abort")
     record = lab.until_ended()
@@ -289,7 +285,6 @@ def test_a_guest_whose_memory_is_never_copied_goes_on_where_it_was(lab: Lab) -> 
     lab.until_counting()
 
 
-@pytest.mark.slow
 def test_a_guest_that_may_be_held_goes_over_and_the_next_master_holds_it(lab: Lab) -> None:
     begin_restless(lab, b"Hold")
     lab.world.node("r1").kill()
@@ -308,9 +303,9 @@ def test_the_writes_of_a_migration_are_as_many_as_the_next_test_cuts_at(lab: Lab
     assert 8 <= len(writes) <= WRITES, writes
 
 
-@pytest.mark.parametrize("number", sample("6", "14", of=tuple(map(str, range(1, WRITES + 1)))))
+@pytest.mark.parametrize("number", tuple(map(str, range(1, WRITES + 1))))
 @pytest.mark.parametrize("who", ["source", "target", "master"])
-@pytest.mark.parametrize("end", ["kill", pytest.param("power_off", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("end", ["kill", "power_off"])
 def test_cut_after_each_write_one_copy_runs_in_the_end(lab: Lab, end: str, who: str, number: str) -> None:
     node = lab.world.node({"source": lab.source, "target": lab.target, "master": "r1"}[who])
     after_writes(lab, int(number), getattr(node, end))
@@ -321,8 +316,8 @@ def test_cut_after_each_write_one_copy_runs_in_the_end(lab: Lab, end: str, who: 
     lab.until_counting(120.0)
 
 
-@pytest.mark.parametrize("seconds", [pytest.param(2.0, marks=pytest.mark.slow), 20.0])
-@pytest.mark.parametrize("moment", sample("complete", of=MOMENTS[1:6]))
+@pytest.mark.parametrize("seconds", [2.0, 20.0])
+@pytest.mark.parametrize("moment", MOMENTS[1:6])
 @pytest.mark.parametrize("who", ["source", "target", "master"])
 def test_whichever_daemon_is_frozen_one_copy_runs_in_the_end(
     lab: Lab, who: str, moment: str, seconds: float
@@ -335,7 +330,7 @@ def test_whichever_daemon_is_frozen_one_copy_runs_in_the_end(
     lab.until_counting(120.0)
 
 
-@pytest.mark.parametrize("moment", sample("held", "migration:Settle"))
+@pytest.mark.parametrize("moment", MOMENTS)
 @pytest.mark.parametrize("who", ["source", "target", "both"])
 def test_whichever_host_dies_at_whatever_moment_one_copy_runs_in_the_end(
     lab: Lab, who: str, moment: str
@@ -354,7 +349,7 @@ def test_whichever_host_dies_at_whatever_moment_one_copy_runs_in_the_end(
     lab.until_counting(120.0)
 
 
-@pytest.mark.parametrize("moment", sample("complete", of=MOMENTS[2:5]))
+@pytest.mark.parametrize("moment", MOMENTS[2:5])
 @pytest.mark.parametrize("who", ["source", "target"])
 def test_a_host_that_is_cut_off_and_fenced_ends_its_copy_and_is_let_in_again(
     lab: Lab, who: str, moment: str
@@ -389,8 +384,7 @@ def test_a_source_without_contact_pauses_its_guest_in_the_middle_of_a_migration(
         lab.until_counting()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("moment", sample("copying", of=("migration:Open", "migration:Go", "copying")))
+@pytest.mark.parametrize("moment", ["migration:Open", "migration:Go", "copying"])
 def test_a_guest_paused_for_want_of_contact_goes_on_before_its_migration_has_ended(moment: str) -> None:
     """The target stays away, so nobody can say yet how the migration ends."""
     with World(seed=11) as world:
@@ -408,7 +402,7 @@ def test_a_guest_paused_for_want_of_contact_goes_on_before_its_migration_has_end
         lab.until_counting()
 
 
-@pytest.mark.parametrize("call", ["*", pytest.param("observe", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("call", ["*", "observe"])
 @pytest.mark.parametrize("who", ["source", "target"])
 def test_a_hypervisor_that_does_not_answer_for_a_while_is_waited_for(lab: Lab, who: str, call: str) -> None:
     name = lab.source if who == "source" else lab.target

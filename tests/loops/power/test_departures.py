@@ -21,6 +21,9 @@ from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
 
+pytestmark = pytest.mark.slow
+
+
 NODES = ("r1", "r2", "r3")
 FREEZE, STOP, MIGRATE = ShutdownPolicy.FREEZE, ShutdownPolicy.STOP, ShutdownPolicy.MIGRATE
 
@@ -120,7 +123,6 @@ def site() -> Iterator[Site]:
         yield Site(world)
 
 
-@pytest.mark.slow
 def test_frozen_vms_are_shut_down_and_wait_for_their_host_which_nobody_fences(site: Site) -> None:
     site.run("a", "b", runStrategy="RerunOnFailure")
     site.ask(NodeVerb.SHUTDOWN, policy=FREEZE)
@@ -139,7 +141,6 @@ def test_frozen_vms_are_shut_down_and_wait_for_their_host_which_nobody_fences(si
     assert len(site.told("r3")) == 2, "nothing was cancelled"
 
 
-@pytest.mark.slow
 def test_stopped_vms_start_elsewhere_before_the_host_is_off(site: Site) -> None:
     site.run("a", "b", runStrategy="RerunOnFailure")
     site.ask(NodeVerb.SHUTDOWN, policy=STOP)
@@ -191,7 +192,6 @@ def test_a_daemon_that_is_started_again_in_the_same_boot_starts_none_of_them(sit
     site.world.run_until(lambda: site.runs("a") == ["r3"], 60.0, "its host stays on after all")
 
 
-@pytest.mark.slow
 def test_the_less_important_go_first_and_a_guest_that_hangs_is_ended_in_time(site: Site) -> None:
     site.run("low", priority="1", terminationGracePeriodSeconds="3600")
     site.run("high", priority="9", terminationGracePeriodSeconds="3600")

@@ -24,6 +24,9 @@ from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
 
+pytestmark = pytest.mark.slow
+
+
 NODES = ("r1", "r2", "r3")
 
 
@@ -111,7 +114,6 @@ def test_a_cordon_asked_of_any_node_outlasts_the_master_that_first_kept_it(site:
     assert "r2" in {site.owner("f"), site.owner("g")}
 
 
-@pytest.mark.slow
 def test_a_drained_node_is_emptied_and_each_vm_runs_again_elsewhere(site: Site) -> None:
     names = tuple(f"vm{number}" for number in range(9))
     site.run(*names)
@@ -129,7 +131,6 @@ def test_a_drained_node_is_emptied_and_each_vm_runs_again_elsewhere(site: Site) 
     site.world.run_until(lambda: site.drain("r3")["away"] == [], 10.0, "that is recorded")
 
 
-@pytest.mark.slow
 def test_maintenance_by_the_manifest_is_each_time_a_new_drain_and_calls_nobody_back(site: Site) -> None:
     def maintain(on: bool) -> None:
         spec = f"spec: {{rank: 3, maintenance: {str(on).lower()}}}"
@@ -155,7 +156,6 @@ def test_maintenance_by_the_manifest_is_each_time_a_new_drain_and_calls_nobody_b
     assert drains[0]["started"] < drains[1]["started"]
 
 
-@pytest.mark.slow
 def test_no_more_than_four_are_on_their_way_at_once(site: Site) -> None:
     names = tuple(f"vm{number:02}" for number in range(18))
     site.run(*names)
@@ -222,7 +222,6 @@ def started(site: Site) -> set[tuple[str, str]]:
     return {(guest.name, guest.incarnation.partition(">")[0]) for guest in found}
 
 
-@pytest.mark.slow
 def test_guests_are_migrated_within_the_limits_and_none_is_started_anew(site: Site) -> None:
     names = tuple(f"vm{number}" for number in range(9))
     site.run(*names)
@@ -244,7 +243,6 @@ def test_guests_are_migrated_within_the_limits_and_none_is_started_anew(site: Si
     assert started(site) == runs
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("strategy", "restarted"), [("LiveMigrateIfPossible", True), ("LiveMigrate", False)])
 def test_a_migration_that_failed_is_made_good(site: Site, strategy: str, restarted: bool) -> None:
     site.run("web", evictionStrategy=strategy)
@@ -258,7 +256,7 @@ def test_a_migration_that_failed_is_made_good(site: Site, strategy: str, restart
     assert ends == [MigrationPhase.FAILED, *([] if restarted else [MigrationPhase.SUCCEEDED])]
 
 
-@pytest.mark.parametrize("what", ["cordon", pytest.param("daemon", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("what", ["cordon", "daemon"])
 def test_no_guest_is_shut_down_because_its_migration_never_began(site: Site, what: str) -> None:
     """Its target is cordoned, or its target's vcld is away for a moment, while it waits for its turn."""
     names = tuple(f"vm{number}" for number in range(9))
@@ -291,7 +289,6 @@ def test_a_guest_that_a_node_cannot_run_is_migrated_to_the_next(site: Site, stra
     assert [each.target for each in tried] == [first, other]
 
 
-@pytest.mark.slow
 def test_a_second_drain_soon_after_the_first_migrates_again(site: Site) -> None:
     site.run("web", evictionStrategy="LiveMigrate")
     source = site.owner("web")
@@ -373,7 +370,6 @@ def test_an_uncordon_takes_back_what_only_waits(site: Site) -> None:
     assert "r3" in {site.owner(name) for name in names}
 
 
-@pytest.mark.slow
 def test_what_cannot_leave_says_why_and_leaves_when_it_can(site: Site) -> None:
     site.run("kept", evictionStrategy="None")
     home = site.owner("kept")

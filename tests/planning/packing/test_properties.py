@@ -6,6 +6,7 @@ from dataclasses import replace
 from itertools import groupby
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -16,6 +17,9 @@ from reconciler.planning.packing.search.reserving import shortage
 from reconciler.planning.packing.state import State
 from tests.planning.packing.clusters import clusters
 from tests.planning.packing.rules import Cluster, broken
+
+pytestmark = pytest.mark.slow
+
 
 POLICIES = st.sampled_from(
     [

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -125,6 +126,7 @@ def test_preferred_constraints_never_keep_a_vm_from_running() -> None:
     sizes=st.lists(st.tuples(st.integers(1, 8), st.integers(1, 12), st.integers(0, 3)), max_size=30),
     nodes=st.lists(st.tuples(st.integers(1, 16), st.integers(1, 32)), min_size=1, max_size=5),
 )
+@pytest.mark.slow
 def test_capacity_is_never_exceeded_and_everybody_gets_an_answer(
     sizes: list[tuple[int, int, int]], nodes: list[tuple[int, int]]
 ) -> None:

@@ -12,9 +12,12 @@ from reconciler.resources.manifest import ParsedFile, parse_manifest
 from reconciler.sim.soak import FENCED_WELL_WITHIN, WELL_WITHIN, Plan, soak
 from reconciler.testing.confirming import manual_fencer
 
+pytestmark = pytest.mark.slow
+
+
 SCHEMAS = load_schemas()
 
-MORE = [
+PLANS = [
     Plan(seed=1, seconds=250.0),
     Plan(seed=21, nodes=5, seconds=120.0),
     Plan(seed=31, nodes=2, seconds=250.0),
@@ -22,12 +25,9 @@ MORE = [
     *(Plan(seed=seed, seconds=150.0, density=1.0) for seed in range(12, 14)),
     Plan(seed=22, nodes=5, seconds=120.0),
     Plan(seed=102, seconds=150.0, backups=True),
-]
-PLANS = [
     Plan(seed=11, seconds=150.0, density=1.0),
     Plan(seed=41, nodes=1, seconds=150.0),
     Plan(seed=101, seconds=60.0, backups=True),
-    *(pytest.param(plan, marks=pytest.mark.slow) for plan in MORE),
 ]
 
 
@@ -44,24 +44,13 @@ def test_invariants_hold_and_the_cluster_recovers(plan: Plan) -> None:
 
 
 FENCED = [
-    pytest.param(Plan(seed=61, seconds=60.0, fencing=True), marks=pytest.mark.slow),
+    Plan(seed=61, seconds=60.0, fencing=True),
     Plan(seed=71, seconds=30.0, fencing=True, drains=True),
-    pytest.param(Plan(seed=7, seconds=100.0, fencing=True, disks=True), marks=pytest.mark.slow),
-    pytest.param(Plan(seed=305, seconds=60.0, fencing=True, moves=True), marks=pytest.mark.slow),
-    *(
-        pytest.param(Plan(seed=seed, seconds=120.0, fencing=True), marks=pytest.mark.slow)
-        for seed in (62, 63)
-    ),
-    *(
-        pytest.param(Plan(seed=seed, seconds=120.0, fencing=True, drains=True), marks=pytest.mark.slow)
-        for seed in (72, 73)
-    ),
-    *(
-        pytest.param(
-            Plan(seed=seed, seconds=120.0, fencing=True, drains=True, moves=True), marks=pytest.mark.slow
-        )
-        for seed in (306, 307)
-    ),
+    Plan(seed=7, seconds=100.0, fencing=True, disks=True),
+    Plan(seed=305, seconds=60.0, fencing=True, moves=True),
+    *(Plan(seed=seed, seconds=120.0, fencing=True) for seed in (62, 63)),
+    *(Plan(seed=seed, seconds=120.0, fencing=True, drains=True) for seed in (72, 73)),
+    *(Plan(seed=seed, seconds=120.0, fencing=True, drains=True, moves=True) for seed in (306, 307)),
 ]
 
 
@@ -102,9 +91,9 @@ def everything(seed: int, seconds: float, pace: float) -> Plan:
     "plan",
     [
         Plan(seed=714, seconds=60.0, density=0.3, stores=True),
-        pytest.param(everything(2205, 150.0, 2.0), marks=pytest.mark.slow),
-        pytest.param(everything(2232, 150.0, 2.0), marks=pytest.mark.slow),
-        pytest.param(everything(200022, 300.0, 5.0), marks=pytest.mark.slow),
+        everything(2205, 150.0, 2.0),
+        everything(2232, 150.0, 2.0),
+        everything(200022, 300.0, 5.0),
     ],
     ids=lambda plan: f"seed {plan.seed}",
 )
@@ -114,7 +103,6 @@ def test_no_accident_of_people_loses_a_disk_or_starts_a_vm_twice(plan: Plan) -> 
     assert outcome.well_after <= FENCED_WELL_WITHIN
 
 
-@pytest.mark.slow
 def test_vms_are_backed_up_and_restored_among_faults() -> None:
     plan = Plan(seed=3, seconds=90.0, density=0.1, pace=1.0, fencing=True, restores=True)
     assert soak(plan, parse).restored > 0

@@ -23,6 +23,9 @@ from reconciler.sim.site.ports import SiteFencer
 from reconciler.sim.world import World
 from tests.sim.site.site import Site
 
+pytestmark = pytest.mark.slow
+
+
 SAME = """\
 apiVersion: vcl/v1
 kind: VirtualMachine
@@ -69,7 +72,6 @@ def test_a_guest_does_not_run_before_it_is_known_that_its_client_is_recorded() -
         assert site.claim().phase is ClaimPhase.RUNNING
 
 
-@pytest.mark.slow
 def test_a_store_that_was_set_back_ends_no_guest_and_starts_none() -> None:
     """Rule 3. By what was put back, the VM is on another node."""
     with World(seed=3) as world:
@@ -93,7 +95,6 @@ def test_a_store_that_was_set_back_ends_no_guest_and_starts_none() -> None:
         assert site.counter() > count + 20
 
 
-@pytest.mark.slow
 def test_a_store_that_was_set_back_is_not_believed_when_others_have_written_to_it_since() -> None:
     """Rule 3. Its numbers grow with each daemon that begins on it, also of those that are frozen; another one
     begins when they are past all that it has seen, and one that is frozen begins again."""
@@ -158,7 +159,6 @@ def test_what_a_host_that_was_switched_off_has_locked_keeps_nobody_from_starting
         assert site.ceph.blocklist.bars(dead.client)
 
 
-@pytest.mark.slow
 def test_a_copy_of_a_domain_that_somebody_started_by_hand_is_left_alone() -> None:
     """Rule 9: it has the VM's id, and the record says that nobody owns that; but vcl did not make it here."""
     with World(seed=3) as world:
@@ -208,7 +208,6 @@ def behind_entries_that_end(world: World, fencer: Callable[[SiteCeph, str], Fenc
     return site
 
 
-@pytest.mark.slow
 def test_entries_that_end_soon_are_replaced_before_anything_is_taken() -> None:
     """Rule 11."""
     with World(seed=3) as world:
@@ -236,7 +235,6 @@ def test_one_judge_alone_cuts_nobody_off() -> None:
         assert site.record(victim) is None
 
 
-@pytest.mark.slow
 def test_a_fenced_host_is_not_let_in_while_a_guest_is_left_on_it() -> None:
     """Rule 15: its daemon is heard again, and cannot end the guest."""
     with World(seed=3) as world:

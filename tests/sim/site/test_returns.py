@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import World
 from tests.sim.site.site import Site
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_host_with_many_vms_comes_back_though_a_look_at_one_of_them_is_always_under_way() -> None:

@@ -48,6 +48,7 @@ def live(disk: SimDisk, chance: random.Random) -> None:
                 disk.write(at, chance.randbytes(length))
 
 
+@pytest.mark.slow
 @settings(max_examples=3)
 @given(seed=st.integers(0, 1 << 32))
 def test_a_full_backup_and_thirty_increments_restore_byte_for_byte(seed: int) -> None:
@@ -215,6 +216,7 @@ def test_a_name_that_leads_elsewhere_is_refused() -> None:
             back_up(SimTarget(), subject(vm=vm), {})
 
 
+@pytest.mark.slow
 def test_a_raw_file_is_backed_up_into_a_real_directory_and_stays_sparse(tmp_path: Path) -> None:
     image, place = tmp_path / "image", tmp_path / "target"
     place.mkdir()

@@ -172,6 +172,7 @@ def without_vcld(tmp_path: Path, *flags: str, **more: Any) -> subprocess.Complet
     return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
 
 
+@pytest.mark.slow
 def test_without_vcld_the_host_is_shut_down_all_the_same(tmp_path: Path) -> None:
     """The order is left for the vcld to come."""
     done = without_vcld(tmp_path)
@@ -181,6 +182,7 @@ def test_without_vcld_the_host_is_shut_down_all_the_same(tmp_path: Path) -> None
     assert '"deadline": 5.0' in (tmp_path / "state/power.json").read_text()
 
 
+@pytest.mark.slow
 def test_without_vcld_a_slow_command_that_switches_the_host_off_is_waited_for(tmp_path: Path) -> None:
     slow = ["sh", "-c", f"sleep 0.5; touch {tmp_path}/off"]
     done = without_vcld(tmp_path, "--power-off", power={"offCommand": slow})
@@ -188,6 +190,7 @@ def test_without_vcld_a_slow_command_that_switches_the_host_off_is_waited_for(tm
     assert (tmp_path / "off").exists()
 
 
+@pytest.mark.slow
 def test_without_vcld_a_host_that_stays_on_is_an_error(tmp_path: Path) -> None:
     done = without_vcld(tmp_path, "--power-off", power={"offCommand": ["sh", "-c", "echo busy >&2; exit 3"]})
     assert done.returncode == 1
