@@ -85,6 +85,7 @@ async def test_little_is_read_of_a_stranger_and_all_of_a_user(elsewhere: Any) ->
     writer.close()
 
 
+@pytest.mark.slow
 async def test_nothing_is_left_of_a_stranger_who_never_ends(elsewhere: Any) -> None:
     _, writer = await dial(elsewhere, b"GET / HTTP/1.1\r\n")
     for _ in range(120):

@@ -50,6 +50,7 @@ async def test_what_is_no_user_is_refused(api: Any, body: dict[str, Any], code: 
     assert status == code
 
 
+@pytest.mark.slow
 async def test_a_new_token_ends_the_old_one_and_what_was_opened_by_it(elsewhere: Any) -> None:
     old = await elsewhere.user("viewer", "ann")
     path = "/apis/vcl/v1/virtualmachines?watch=1"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -56,15 +57,22 @@ class Ceph:
         return self.answer
 
 
+@pytest.fixture(scope="module")
+def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    made = tmp_path_factory.mktemp("certificates")
+    make_ca(made)
+    make_node_certificate(made, "r1", ["10.0.0.1"], into=made)
+    return made
+
+
 @pytest.fixture
-def well(tmp_path: Path) -> Machine:
+def well(tmp_path: Path, certificates: Path) -> Machine:
     """A node on which all is well."""
     vcl, ceph = tmp_path / "etc/vcl", tmp_path / "etc/ceph"
     for directory in (vcl, ceph, tmp_path / "proc/1"):
         directory.mkdir(parents=True)
     (vcl / "vcld.yaml").write_text(CONFIG)
-    make_ca(vcl)
-    make_node_certificate(vcl, "r1", ["10.0.0.1"], into=vcl)
+    shutil.copytree(certificates, vcl, dirs_exist_ok=True)
     for secret in (vcl / "secret", ceph / "ceph.client.vcl.keyring"):
         secret.touch(mode=0o600)
         secret.write_text("0123456789abcdef" * 4)
