@@ -63,9 +63,11 @@ def migrate(cluster: SimCluster, name: str, target: str, *, said: ExitReason = E
 
 
 def resume(cluster: SimCluster, name: str) -> None:
-    """`virsh resume` of a guest that stands still."""
-    for host, guest in _alive(cluster, name):
-        _put(cluster, host, replace(guest, pause=PauseReason.NONE))
+    """`virsh resume` of a guest that stands still, unless another host has it too: it is on its way there."""
+    match _alive(cluster, name):
+        case [(host, guest)]:
+            cluster.world.say(f"virsh resume {name} on {host}")
+            _put(cluster, host, replace(guest, pause=PauseReason.NONE))
 
 
 def destroy(cluster: SimCluster, name: str, on: str = "") -> None:

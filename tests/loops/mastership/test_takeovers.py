@@ -385,6 +385,17 @@ def test_a_vm_that_a_person_migrated_is_adopted_though_its_manifest_has_its_disk
     assert there.writable == ("/files/web.root.raw",)
 
 
+def test_people_do_not_resume_a_guest_that_is_on_its_way(world: World) -> None:
+    lab = Lab(world, *NODES, where="ceph")
+    lab.save("web", vm("web", "ceph"))
+    lab.until_recorded("web")
+    target = next(name for name in NODES if name not in lab.copies("web"))
+    by_hand.migrate(lab.cluster, "web", target)
+    by_hand.resume(lab.cluster, "web")
+    world.run_for(1.0)
+    assert list(lab.copies("web")) == [target]
+
+
 def test_a_host_that_dies_just_after_it_took_a_vm_over_does_not_keep_it_from_starting(world: World) -> None:
     lab = Lab(world, *NODES, where="ceph")
     lab.save("web", vm("web", "ceph"))
