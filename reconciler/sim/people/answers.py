@@ -50,9 +50,8 @@ class Answers:
         if status is None or now < self._answered.get((vm, status.message), 0.0):
             return
         self._answered[vm, status.message] = now + PATIENT
-        if NEW.search(status.failures.message):
-            if self._is_there(vm):
-                self._save(vm, self._disk(status.failures.message))
+        if NEW.search(status.failures.message) and self._is_there(vm):
+            self._save(vm, self._disk(status.failures.message))
         elif gone := GONE.search(status.failures.message):
             self._bring_back(gone[1])
         elif "not started by vcl" in status.message:
