@@ -139,9 +139,12 @@ class FileSnapshots:
             if "@" in name:
                 continue  # of an image with such a name
             path = str(self._directory.path / entry)
-            with open_file(entry, directory) as descriptor:
-                length, format = os.fstat(descriptor).st_size, suffix_format(entry)
-                size = read_header(descriptor, path, size=length, format=format).size
+            try:
+                with open_file(entry, directory) as descriptor:
+                    length, format = os.fstat(descriptor).st_size, suffix_format(entry)
+                    size = read_header(descriptor, path, size=length, format=format).size
+            except ImageMissing:
+                continue  # dropped since it was listed
             yield ImageSnapshot(
                 name=name, path=path, size=size, note=_read_note(directory, _names(file, name)[1])
             )

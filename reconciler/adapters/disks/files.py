@@ -305,9 +305,9 @@ def open_file(path: str, directory: int | None = None) -> Iterator[int]:
 def _refuse_dangling(directory: int, name: str) -> None:
     """A symbolic link to nowhere is not "absent": its target may come back."""
     with contextlib.suppress(FileNotFoundError):
-        os.stat(name, dir_fd=directory, follow_symlinks=False)
-        target = os.readlink(name, dir_fd=directory)
-        raise ImageInvalid(f"{name} is a link to {target}, which is not there", cure="mount or mend it")
+        if stat.S_ISLNK(os.lstat(name, dir_fd=directory).st_mode):  # else it has appeared just now
+            target = os.readlink(name, dir_fd=directory)
+            raise ImageInvalid(f"{name} is a link to {target}, which is not there", cure="mount or mend it")
 
 
 def reverting(name: str) -> str:

@@ -39,19 +39,19 @@ class Marker:
 
     def verify(self, directory: int) -> str:
         """Check an open directory; its id. Raises PoolUnavailable, OSError."""
+        known = self._known or self._recall()  # first: another thread may be writing the marker
         found = _read(directory)
-        if self._known is None:
-            self._known = self._recall()
-        if self._known is None:
-            self._known = found or _write(directory)
-            self._remember(self._known)
-        elif found != self._known:
+        if known is None:
+            known = found or _write(directory)
+            self._remember(known)
+        elif found != known:
             raise PoolUnavailable(
                 f"{self._path} is not the pool that it was: its file {MARKER} is "
                 + ("missing" if not found else "another one"),
                 cure=self._cure(),
             )
-        return self._known
+        self._known = known
+        return known
 
     def _cure(self) -> str:
         forget = f"remove {self._remembered} and restart" if self._remembered else "restart vcld"
