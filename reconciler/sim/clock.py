@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 import uuid
 from datetime import UTC, datetime, timedelta
@@ -22,7 +23,7 @@ class VirtualClock:
 
     def wall(self) -> str:
         """Now in UTC, such as 2026-01-31T12:00:00Z."""
-        now = self._start + timedelta(seconds=self._elapsed)
+        now = self._start + timedelta(seconds=self.monotonic())
         return now.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
     def advance(self, seconds: float) -> None:
@@ -30,6 +31,14 @@ class VirtualClock:
         if seconds < 0:
             raise ValueError(f"monotonic time does not go back: {seconds} s")
         self._elapsed += seconds
+
+
+class LoopClock(VirtualClock):
+    """Goes with the running event loop, however fast that lets time pass; all of them agree."""
+
+    def monotonic(self) -> float:
+        """The loop's time, and what was advanced."""
+        return asyncio.get_running_loop().time() + super().monotonic()
 
 
 class SeededIds:

@@ -2,35 +2,30 @@
 
 import asyncio
 import selectors
-from datetime import UTC, datetime, timedelta
 
-import pytest
-
-from reconciler.adapters.host.clock import SystemClock
+TURN = 0.0001
+"""Seconds that one turn of the loop takes, on a busy machine as on an idle one."""
 
 
 class Impatient(asyncio.SelectorEventLoop):
-    """Its clock jumps to the next timer, unless a thread is at work. `skipped`: seconds, in this test."""
-
-    skipped = 0.0
+    """Its clock jumps to the next timer, and stands still while a thread is at work."""
 
     def __init__(self):
+        self._now = 1000.0
         self._working = set()
         selector = selectors.DefaultSelector()
         wait = selector.select
 
         def select(timeout):
-            if not timeout or self._working:
-                return wait(timeout)
-            if not (ready := wait(0)):
-                Impatient.skipped += timeout
+            ready = wait(None if timeout is None or (timeout and self._working) else 0)
+            self._now += TURN + (0.0 if ready else timeout or 0.0)
             return ready
 
         selector.select = select
         super().__init__(selector)
 
     def time(self):
-        return super().time() + Impatient.skipped
+        return self._now
 
     def run_in_executor(self, executor, func, *args):
         work = super().run_in_executor(executor, func, *args)
@@ -42,15 +37,3 @@ class Impatient(asyncio.SelectorEventLoop):
 def pytest_asyncio_loop_factories(config, item):
     on_disk = hasattr(item.module, "SqliteStore")  # it has threads of its own
     return {"loop": asyncio.new_event_loop if on_disk else Impatient}
-
-
-@pytest.fixture(autouse=True)
-def _the_system_clock_jumps_along(monkeypatch):
-    monotonic = SystemClock.monotonic
-
-    def wall(_):
-        return (datetime.now(UTC) + timedelta(seconds=Impatient.skipped)).strftime("%Y-%m-%dT%H:%M:%SZ")
-
-    monkeypatch.setattr(Impatient, "skipped", 0.0)
-    monkeypatch.setattr(SystemClock, "monotonic", lambda clock: monotonic(clock) + Impatient.skipped)
-    monkeypatch.setattr(SystemClock, "wall", wall)

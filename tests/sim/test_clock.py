@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import uuid
 
 import pytest
 
 from reconciler.ports.clock import Clock, Ids
-from reconciler.sim.clock import SeededIds, VirtualClock
+from reconciler.sim.clock import LoopClock, SeededIds, VirtualClock
 
 
 def test_the_virtual_clock_stands_still_until_it_is_advanced() -> None:
@@ -16,6 +17,11 @@ def test_the_virtual_clock_stands_still_until_it_is_advanced() -> None:
     assert (port.monotonic(), port.wall()) == (0.0, "2026-01-31T12:00:00Z")
     clock.advance(61.5)
     assert (port.monotonic(), port.wall()) == (61.5, "2026-01-31T12:01:01Z")
+
+
+async def test_the_loops_clock_goes_with_the_loop(monkeypatch) -> None:
+    monkeypatch.setattr(asyncio.get_running_loop(), "time", lambda: 61.5)
+    assert (LoopClock().monotonic(), LoopClock().wall()) == (61.5, "2026-01-31T12:01:01Z")
 
 
 def test_the_virtual_clock_never_goes_back() -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.loops.adoption.adopting import Adoptions, AdoptResult, Wanted
 from reconciler.loops.manifests.sync import ManifestSync, SyncPorts
 from reconciler.ports.controller import Adopter
@@ -23,6 +23,7 @@ from reconciler.resources.records import Binding, Claim, ClaimPhase, DiskClaim, 
 from reconciler.resources.status import ConditionType
 from reconciler.resources.transactions import Put, Resolution, Txn, Unresolved
 from reconciler.sim.ceph import SimCeph, SimClient, SimImage
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController
 from reconciler.sim.disks import SimFiles
 from reconciler.sim.guests.guests import Faults
@@ -87,7 +88,7 @@ class World:
         controller: Any = KillController(self.guests, point)
         self.node = node = SimNode(
             KillStore(self.store, point),
-            clock=SystemClock(),
+            clock=LoopClock(),
             ids=SystemIds(),
             controllers={"dummy": controller},
             backends={"ceph": SimRbd(self.ceph, files=self.files)},
@@ -99,7 +100,7 @@ class World:
                 bases=self.bases,
                 views=node.views,
                 writer=node.writer,
-                clock=SystemClock(),
+                clock=LoopClock(),
                 ids=SystemIds(),
                 parse=parse,
             )

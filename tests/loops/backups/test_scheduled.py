@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock
 from reconciler.loops.backups.scheduled import ScheduledBackups
 from reconciler.loops.snapshots.schedules import Schedules
 from reconciler.loops.status.backup_samples import backup_samples
@@ -15,10 +14,11 @@ from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.backups import BackupRecord
 from reconciler.resources.kinds import Kind
+from reconciler.sim.clock import LoopClock
 from tests.loops.snapshots.one_node import ROOT, OneNode
 
 
-class Wall(SystemClock):
+class Wall(LoopClock):
     time = "2026-12-24T00:00:00Z"
 
     def wall(self) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.ports.disks import DiskBackend, NetworkImages, Progress
 from reconciler.resources import keys
 from reconciler.resources.errors import PoolUnavailable
@@ -18,6 +18,7 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.records import ClaimPhase, Intent, VolumeRecord
 from reconciler.resources.status import VmNodeStatus
 from reconciler.resources.virtualmachine import DiskFormat
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController
 from reconciler.sim.disks import SimDisks, SimFiles
 from reconciler.sim.killpoints import KillController, Killpoint, KillStore
@@ -94,7 +95,7 @@ class World:
         point = point or Killpoint()
         return SimNode(
             KillStore(self.store, point),
-            clock=SystemClock(),
+            clock=LoopClock(),
             ids=SystemIds(),
             controllers={"dummy": KillController(self.controller, point)},
             backends={"default": KillDisks(SimDisks(self.files), point, self.away)},
@@ -387,7 +388,7 @@ _MADE = {"web.data.raw": 6, "web.root.qcow2": 16, "web.swap.qcow2": 1}
 
 async def _outside(world: World, node: SimNode) -> SimNode:
     """Somebody who writes to the store without going through the killpoint."""
-    outside = SimNode(world.store, clock=SystemClock(), ids=SystemIds(), controllers={})
+    outside = SimNode(world.store, clock=LoopClock(), ids=SystemIds(), controllers={})
     outside.views, outside.cache = node.views, node.cache
     return outside
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason
@@ -19,6 +19,7 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, ClaimPhase, DiskClaim, Intent, dump
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.ceph import SimCeph, SimClient
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.disks import SimFiles
 from reconciler.sim.killpoints import KillController, Killpoint, KillStore
@@ -50,7 +51,7 @@ class World:
         controller: Any = KillController(self.guests, point) if point.at else self.guests
         return SimNode(
             KillStore(self.store, point),
-            clock=SystemClock(),
+            clock=LoopClock(),
             ids=SystemIds(),
             controllers={"dummy": controller},
             backends={"ceph": SimRbd(self.ceph, files=self.files)},
@@ -294,7 +295,7 @@ async def test_killed_at_each_step_of_a_start_it_never_lets_an_unrecorded_client
         node = world.node(point)
         await node.start()
         point.at = point.count + step
-        outside = SimNode(world.store, clock=SystemClock(), ids=SystemIds(), controllers={})
+        outside = SimNode(world.store, clock=LoopClock(), ids=SystemIds(), controllers={})
         outside.views, outside.cache = node.views, node.cache
         await outside.apply("web", {**SMALL, "disks": [DISK]})
         await node.until(

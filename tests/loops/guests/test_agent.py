@@ -8,11 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.adapters.store.sqlite.store import SqliteStore
 from reconciler.ports.controller import ControllerContext
 from reconciler.resources import keys
 from reconciler.resources.records import Intent
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import create
 from reconciler.sim.site.node import SimNode
 
@@ -23,7 +24,7 @@ def node_on(store: SqliteStore, state: Path, **faults: object) -> SimNode:
     context = ControllerContext(
         node="r1", cluster_uid="", state_dir=state, run_dir=state, options={"faults": faults}
     )
-    return SimNode(store, clock=SystemClock(), ids=SystemIds(), controllers={"dummy": create(context)})
+    return SimNode(store, clock=LoopClock(), ids=SystemIds(), controllers={"dummy": create(context)})
 
 
 @pytest.fixture

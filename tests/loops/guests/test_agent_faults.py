@@ -10,11 +10,12 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, Intent, dump
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController
 from reconciler.sim.guests.guests import Faults, GuestFaults
 from reconciler.sim.guests.hypervisor import DummyHypervisor
@@ -44,7 +45,7 @@ class World:
         point = point or Killpoint()
         both = {each.name: KillController(each, point) for each in (self.first, self.second)}
         store = KillStore(self.store, point)
-        return SimNode(store, clock=SystemClock(), ids=SystemIds(), controllers=both)
+        return SimNode(store, clock=LoopClock(), ids=SystemIds(), controllers=both)
 
     def copies(self) -> list[str]:
         """Where a guest called web lives."""
@@ -57,7 +58,7 @@ class World:
 
     async def direct(self, node: SimNode, name: str, spec: dict[str, Any]) -> None:
         """Put a spec without going through the killpoint."""
-        outside = SimNode(self.store, clock=SystemClock(), ids=SystemIds(), controllers={})
+        outside = SimNode(self.store, clock=LoopClock(), ids=SystemIds(), controllers={})
         outside.views, outside.cache = node.views, node.cache
         await outside.apply(name, spec)
 
@@ -112,7 +113,7 @@ async def test_a_start_that_was_asked_for_is_not_lost_with_the_daemon(after: boo
         await asyncio.sleep(0.1)
         point.at = point.count + step
         asked = Intent(run="Start", start="1", run_strategy="Manual")
-        outside = SimNode(world.store, clock=SystemClock(), ids=SystemIds(), controllers={})
+        outside = SimNode(world.store, clock=LoopClock(), ids=SystemIds(), controllers={})
         await outside.intend("web", asked)
         async with asyncio.timeout(20.0):
             while not point.reached.is_set() and node.phase("web") != "Running":

@@ -8,13 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.adapters.store.sqlite.store import SqliteStore
 from reconciler.ports.controller import ControllerContext
 from reconciler.resources import keys
 from reconciler.resources.domains import Observed
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import ClaimPhase, Intent
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import create
 from reconciler.sim.killpoints import KillController, Killpoint, KillStore
 from reconciler.sim.site.node import SimNode
@@ -40,7 +41,7 @@ class Rig:
     def node(self, point: Killpoint) -> SimNode:
         return SimNode(
             KillStore(self.store, point),
-            clock=SystemClock(),
+            clock=LoopClock(),
             ids=SystemIds(),
             controllers={"dummy": KillController(self.hypervisor, point)},
         )
@@ -121,7 +122,7 @@ async def test_killed_at_each_step_of_a_start(tmp_path: Path, after: bool) -> No
 
 async def rig_apply(rig: Rig, node: SimNode) -> None:
     """Put the VM's spec without going through the killpoint."""
-    direct = SimNode(rig.store, clock=SystemClock(), ids=SystemIds(), controllers={})
+    direct = SimNode(rig.store, clock=LoopClock(), ids=SystemIds(), controllers={})
     direct.views, direct.cache = node.views, node.cache
     await direct.apply("web", SPEC)
 
@@ -140,7 +141,7 @@ async def test_killed_at_each_step_of_a_stop(tmp_path: Path, after: bool) -> Non
         await rig_apply(rig, node)
         await node.until(lambda node=node: node.phase("web") == "Running")
         point.at = point.count + step
-        direct = SimNode(rig.store, clock=SystemClock(), ids=SystemIds(), controllers={})
+        direct = SimNode(rig.store, clock=LoopClock(), ids=SystemIds(), controllers={})
         await direct.intend("web", Intent(run="Stop"))
         killed = await _run_until_killed(node, point, lambda node=node: node.phase("web") == "Stopped")
         await node.kill()

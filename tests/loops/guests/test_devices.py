@@ -6,13 +6,14 @@ from collections.abc import AsyncIterator, Callable
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.resources import keys
 from reconciler.resources.devices import PciDevice, devices_in
 from reconciler.resources.errors import ControllerUnavailable
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Intent
 from reconciler.resources.status import ConditionType, MasterStatus, NodeStatus, VmNodeStatus
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.guests.hypervisor import DummyHypervisor
 from reconciler.sim.site.node import SimNode
@@ -44,7 +45,7 @@ async def node(hypervisor: DummyHypervisor) -> AsyncIterator[SimNode]:
 
 def node_on(store: MemoryStore, hypervisor: DummyHypervisor) -> SimNode:
     controller = DummyController(hypervisor=hypervisor, options=DummyOptions(devices=(ONE, TWO)))
-    return SimNode(store, clock=SystemClock(), ids=SystemIds(), controllers={"dummy": controller})
+    return SimNode(store, clock=LoopClock(), ids=SystemIds(), controllers={"dummy": controller})
 
 
 def has(node: SimNode, vm: str) -> tuple[str, ...]:
@@ -124,7 +125,7 @@ async def test_a_forgotten_guest_is_taken_over_where_the_host_s_devices_cannot_b
             raise ControllerUnavailable("the host's devices cannot be read")
 
     controllers = {"dummy": Unreadable(hypervisor=hypervisor)}
-    node = SimNode(MemoryStore(), clock=SystemClock(), ids=SystemIds(), controllers=controllers)
+    node = SimNode(MemoryStore(), clock=LoopClock(), ids=SystemIds(), controllers=controllers)
     await node.start()
     await node.apply("a", SMALL)
     await node.until(lambda: node.phase("a") == "Running")
@@ -166,7 +167,7 @@ class Plain:
 
 
 async def test_a_controller_that_knows_nothing_of_devices_runs_what_wants_none() -> None:
-    node = SimNode(MemoryStore(), clock=SystemClock(), ids=SystemIds(), controllers={"dummy": Plain()})
+    node = SimNode(MemoryStore(), clock=LoopClock(), ids=SystemIds(), controllers={"dummy": Plain()})
     await node.start()
     await node.apply("a", WITH_GPU)
     await node.apply("b", SMALL)

@@ -7,11 +7,12 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Intent
 from reconciler.resources.status import ConditionType, NodeStatus
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController
 from reconciler.sim.guests.guests import Faults, GuestFaults
 from reconciler.sim.site.node import SimNode
@@ -23,7 +24,7 @@ SMALL = {"cpu": {"cores": 1}, "memory": "64Mi", "controller": "dummy", "terminat
 @pytest.fixture
 async def node() -> AsyncIterator[SimNode]:
     controller = DummyController()
-    made = SimNode(MemoryStore(), clock=SystemClock(), ids=SystemIds(), controllers={"dummy": controller})
+    made = SimNode(MemoryStore(), clock=LoopClock(), ids=SystemIds(), controllers={"dummy": controller})
     made.hypervisor = controller.hypervisor  # type: ignore[attr-defined]
     await made.start()
     yield made

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.loops.guests.node_status import near_full
 from reconciler.ports.controller import Controller
 from reconciler.resources.domains import HostNetworks
@@ -13,6 +13,7 @@ from reconciler.resources.keys import node_status
 from reconciler.resources.kinds import Kind
 from reconciler.resources.status import ConditionStatus, ConditionType, NodeStatus, PoolStatus
 from reconciler.sim.ceph import SimCeph
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.rbd import SimRbd
 from reconciler.sim.site.node import SimNode
@@ -20,7 +21,7 @@ from reconciler.sim.store import MemoryStore
 
 
 async def reported(controllers: dict[str, Controller]) -> NodeStatus:
-    node = SimNode(MemoryStore(), clock=SystemClock(), ids=SystemIds(), controllers=controllers)
+    node = SimNode(MemoryStore(), clock=LoopClock(), ids=SystemIds(), controllers=controllers)
     await node.start()
     key = node_status(Kind.NODE, node.name)
     await node.until(lambda: node.views.record(key, NodeStatus) is not None)
@@ -70,7 +71,7 @@ async def test_the_condition_of_a_pool_is_reported_with_it() -> None:
     ceph = SimCeph(total=1 << 30)
     node = SimNode(
         MemoryStore(),
-        clock=SystemClock(),
+        clock=LoopClock(),
         ids=SystemIds(),
         controllers={"dummy": DummyController()},
         backends={"ceph": SimRbd(ceph)},

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.loops.guests.intents import Intents
 from reconciler.loops.status.objects import Objects
 from reconciler.planning.guests.intents import Verb
@@ -17,6 +17,7 @@ from reconciler.ports.controller import ControllerContext
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
 from reconciler.resources.virtualmachine import RunStrategy
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController, create
 from reconciler.sim.guests.lifecycle import DummyLifecycle
 from reconciler.sim.site.node import SimNode
@@ -32,7 +33,7 @@ class Seen:
         self.node = node
         self.dummy = dummy
         self.objects = Objects(node.cache)
-        self.intents = Intents(node.views, node.writer, SystemClock(), SystemIds())
+        self.intents = Intents(node.views, node.writer, LoopClock(), SystemIds())
 
     def status(self, name: str = "web") -> dict[str, Any]:
         view = self.objects.find(Kind.VIRTUAL_MACHINE, name)
@@ -58,7 +59,7 @@ async def seen(tmp_path: Path) -> AsyncIterator[Seen]:
     dummy = create(context)
     assert isinstance(dummy, DummyController)
     controllers = {"dummy": dummy}
-    node = SimNode(MemoryStore(), clock=SystemClock(), ids=SystemIds(), controllers=controllers)
+    node = SimNode(MemoryStore(), clock=LoopClock(), ids=SystemIds(), controllers=controllers)
     await node.start()
     yield Seen(node, dummy)
     await node.kill()

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
-from reconciler.adapters.host.clock import SystemClock
 from reconciler.loops.host.workqueue import WorkQueue
+from reconciler.sim.clock import LoopClock
 
 
 async def test_a_key_added_often_is_worked_on_once() -> None:
-    queue = WorkQueue(SystemClock())
+    queue = WorkQueue(LoopClock())
     for _ in range(5):
         queue.add("a")
     assert await queue.get() == "a"
@@ -17,7 +17,7 @@ async def test_a_key_added_often_is_worked_on_once() -> None:
 
 
 async def test_a_key_added_while_it_is_worked_on_comes_again_afterwards_only() -> None:
-    queue = WorkQueue(SystemClock())
+    queue = WorkQueue(LoopClock())
     queue.add("a")
     await queue.get()
     queue.add("a")
@@ -32,8 +32,8 @@ async def test_a_key_added_while_it_is_worked_on_comes_again_afterwards_only() -
 
 
 async def test_a_later_date_never_delays_an_earlier_one() -> None:
-    queue = WorkQueue(SystemClock())
-    now = SystemClock().monotonic()
+    queue = WorkQueue(LoopClock())
+    now = LoopClock().monotonic()
     queue.add_at("a", now + 0.05)
     queue.add_at("a", now + 60)
     async with asyncio.timeout(30):
@@ -41,7 +41,7 @@ async def test_a_later_date_never_delays_an_earlier_one() -> None:
 
 
 async def test_two_workers_never_hold_one_key() -> None:
-    queue = WorkQueue(SystemClock())
+    queue = WorkQueue(LoopClock())
     active: set[str] = set()
     worked = 0
 

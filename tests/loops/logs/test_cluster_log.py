@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock
 from reconciler.loops.logs.answers import LogLimits
 from reconciler.loops.logs.cluster_log import ClusterLog
 from reconciler.loops.logs.reader import LogReader, NoticeKind
@@ -19,6 +18,7 @@ from reconciler.loops.logs.ring import LogRing
 from reconciler.ports.transport import Endpoint, Link, LinkState, Listener, Message, Topic
 from reconciler.resources.errors import NotFound, StoreUnavailable
 from reconciler.resources.logrecords import LogEntry, LogFilter, LogLevel, LogRecord
+from reconciler.sim.clock import LoopClock
 
 LIMITS = LogLimits(
     gather=0.005, hold=0.1, patience=0.3, renew=0.2, expire=1.0, look=0.02, grace=0.1, records=7, size=8192
@@ -96,7 +96,7 @@ class World:
     def start(self, *nodes: str, session: int = 1, **more: Any) -> None:
         for node in nodes:
             wire = self.mesh.wires[node] = Wire(self.mesh, node)
-            self.logs[node] = ClusterLog(node, session, SystemClock(), wire, **{"limits": LIMITS, **more})
+            self.logs[node] = ClusterLog(node, session, LoopClock(), wire, **{"limits": LIMITS, **more})
         self.tasks += [asyncio.create_task(self.logs[node].run()) for node in nodes]
 
     def tell(self, node: str, message: str, second: int = 0, *, vm: str | None = None) -> None:
@@ -220,7 +220,7 @@ async def test_a_follower_of_nothing_that_happens_is_told_so_at_its_time_out(wor
 
 
 async def test_one_node_without_a_mesh_reads_its_own_log() -> None:
-    log = ClusterLog("r1", 1, SystemClock(), limits=LIMITS)
+    log = ClusterLog("r1", 1, LoopClock(), limits=LIMITS)
     task = asyncio.create_task(log.run())
     log.add(LogEntry(time="2026-01-31T12:00:00.000000Z", level=LogLevel.INFO, logger="t", message="here"))
     assert (await history(log)).messages == ["here"]

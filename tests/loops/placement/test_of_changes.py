@@ -8,13 +8,14 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.loops.guests.intents import Intents
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Binding, Intent
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.guests.guests import ALL, Faults, Guest, GuestFaults
 from reconciler.sim.site.cluster import SimCluster
@@ -38,7 +39,7 @@ class Host:
     def __init__(self) -> None:
         self.dummy = DummyController(options=DummyOptions(memory=8 << 30, bridges=("br0",), networks=()))
         self.node = SimNode(
-            MemoryStore(), clock=SystemClock(), ids=SystemIds(), controllers={"dummy": self.dummy}
+            MemoryStore(), clock=LoopClock(), ids=SystemIds(), controllers={"dummy": self.dummy}
         )
 
     async def begin(self) -> None:

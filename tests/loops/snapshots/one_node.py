@@ -7,13 +7,14 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.planning.snapshots.gathering import VmSnapshot
 from reconciler.ports.clock import Clock
 from reconciler.ports.disks import Progress
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.records import Intent
 from reconciler.sim.ceph import SimCeph
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController
 from reconciler.sim.disks import SimDisks, SimFiles
 from reconciler.sim.guests.guests import Guest
@@ -55,7 +56,7 @@ class OneNode:
         self.rbd, self.directory = Ceph(self.ceph), Files(self.files)
         self.node = SimNode(
             MemoryStore(),
-            clock=clock or SystemClock(),
+            clock=clock or LoopClock(),
             ids=SystemIds(),
             controllers={"dummy": RbdGuests(self.controller, self.ceph, "10.77.0.1")},
             backends={"ceph": self.rbd, "files": self.directory},

@@ -8,17 +8,17 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock
 from reconciler.loops.snapshots.schedules import ScheduledSnapshots, Schedules
 from reconciler.loops.status.backup_samples import snapshot_samples
 from reconciler.resources.kinds import Kind
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.guests.guests import Faults
 from tests.loops.snapshots.one_node import ROOT, OneNode
 
 NIGHTLY = {"schedule": "0 3 * * *", "timeZone": "Europe/Berlin", "vms": {"names": ["web"]}}
 
 
-class Wall(SystemClock):
+class Wall(LoopClock):
     time = "2026-12-24T00:00:00Z"
 
     def wall(self) -> str:

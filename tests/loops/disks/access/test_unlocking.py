@@ -7,13 +7,14 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.loops.disks.access.unlocking import HeldDisk
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, ImageInUse, InvalidInput, NotFound, PoolUnavailable
 from reconciler.resources.images import Blank, RbdName
 from reconciler.resources.records import DiskClaim, Intent, Session, dump
 from reconciler.sim.ceph import SimCeph, SimClient
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController
 from reconciler.sim.disks import SimDisks, SimFiles
 from reconciler.sim.rbd import SimRbd
@@ -34,7 +35,7 @@ class World:
         self.rbd = SimRbd(self.ceph)
         self.node = SimNode(
             MemoryStore(),
-            clock=SystemClock(),
+            clock=LoopClock(),
             ids=SystemIds(),
             controllers={"dummy": self.guests},
             backends={"ceph": self.rbd, "default": SimDisks(SimFiles())},

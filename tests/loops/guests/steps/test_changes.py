@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.clock import SystemIds
 from reconciler.ports.store import Store
 from reconciler.resources import keys
 from reconciler.resources.changes import DetachDisk
@@ -21,6 +21,7 @@ from reconciler.resources.records import Claim, Intent, Pin
 from reconciler.resources.status import ConditionType, VmNodeStatus
 from reconciler.resources.transactions import Txn, TxnResult
 from reconciler.sim.ceph import SimCeph
+from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.disks import SimFiles
 from reconciler.sim.guests.guests import Faults, Guest, GuestFaults
@@ -58,7 +59,7 @@ class World:
         controller: Any = KillController(self.guests, point) if point.at else self.guests
         return SimNode(
             KillStore(self.store, point),
-            clock=SystemClock(),
+            clock=LoopClock(),
             ids=SystemIds(),
             controllers={"dummy": controller},
             backends={"ceph": SimRbd(self.ceph, files=SimFiles()), "alias": SimRbd(self.ceph)},
@@ -343,7 +344,7 @@ async def test_the_claim_on_a_disk_that_cannot_come_is_given_back_also_when_the_
     store = OutWhenGivingBack(world.store)
     node = SimNode(
         store,
-        clock=SystemClock(),
+        clock=LoopClock(),
         ids=SystemIds(),
         controllers={"dummy": world.guests},
         backends={"ceph": SimRbd(world.ceph, files=SimFiles())},
@@ -425,7 +426,7 @@ async def test_a_daemon_that_dies_at_any_step_leaves_a_disk_that_comes_or_goes_w
         await begin(node, *((DATA,) if goes else ()))
         await node.until(lambda node=node: node.phase("web") == "Running")
         point.at = point.count + step
-        outside = SimNode(world.store, clock=SystemClock(), ids=SystemIds(), controllers={})
+        outside = SimNode(world.store, clock=LoopClock(), ids=SystemIds(), controllers={})
         outside.views, outside.cache = node.views, node.cache
         wanted = 1 if goes else 2
         await apply(outside, *(() if goes else (DATA,)))
