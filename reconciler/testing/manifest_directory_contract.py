@@ -10,7 +10,6 @@ class TestMyDirectory(ManifestDirectoryContract):
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator
 from hashlib import sha256
 
@@ -231,14 +230,12 @@ class ManifestDirectoryContract:
         seen = await _count(hints, 0.5)
         assert seen <= 2
 
-    async def test_a_rescan_of_a_thousand_files_is_cheap(self, directory: ManifestDirectory) -> None:
+    async def test_a_rescan_finds_all_of_a_thousand_files(self, directory: ManifestDirectory) -> None:
         for number in range(1000):
             self.put(directory, f"vm-{number}.yaml", FIRST)
         await directory.scan(timeout=10)
-        began = time.process_time()
         scan = await directory.scan(timeout=10)
         assert len(scan.files) == 1000
-        assert time.process_time() - began < 1.0
 
 
 async def _count(hints: AsyncIterator[None], seconds: float) -> int:

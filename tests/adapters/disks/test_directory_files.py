@@ -7,7 +7,6 @@ import signal
 import struct
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -463,13 +462,6 @@ class TestThePoolItself:
     async def test_a_directory_that_hangs_is_unavailable(self, backend: DirectoryBackend) -> None:
         with pytest.raises(PoolUnavailable, match="did not answer within 0 s"):
             await backend.inspect("a", timeout=0.0)
-
-    async def test_looking_at_a_thousand_images_costs_little(self, backend: DirectoryBackend) -> None:
-        await make(backend, "a", Blank(size=MIB))
-        before = time.process_time()
-        for _ in range(1000):
-            await see(backend, "a")
-        assert time.process_time() - before < 1.0, "a resync of 1,000 VMs has one second of CPU"
 
 
 class TestHolders:

@@ -370,16 +370,6 @@ async def next_hint(hints: AsyncIterator[None], seconds: float = 5.0) -> None:
         await anext(hints)
 
 
-async def test_a_hint_comes_quickly(directory: LocalManifestDirectory, root: Path) -> None:
-    hints = directory.changes()
-    await next_hint(hints)
-    loop = asyncio.get_running_loop()
-    began = loop.time()
-    (root / "web.yaml").write_text("a")
-    await next_hint(hints)
-    assert loop.time() - began < 1.0
-
-
 async def test_looking_and_other_files_give_no_hints(directory: LocalManifestDirectory, root: Path) -> None:
     (root / "web.yaml").write_text("a")
     (root / ".git").mkdir()

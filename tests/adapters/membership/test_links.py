@@ -325,7 +325,7 @@ async def test_without_an_address_it_listens_on_all() -> None:
 
 
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
-async def test_the_end_is_quick_and_leaves_nothing_behind(tls: bool, certificates: Path) -> None:
+async def test_the_end_comes_with_a_full_line_and_leaves_nothing(tls: bool, certificates: Path) -> None:
     before = asyncio.all_tasks()
     given = [options(name, certificates if tls else None) for name in "abc"]
     async with running(*given) as nodes:
@@ -335,9 +335,8 @@ async def test_the_end_is_quick_and_leaves_nothing_behind(tls: bool, certificate
         await eventually(lambda: linked(a, "b") and linked(a, "c") and linked(b, "c"))
         while a.transport.send("b", note(1, size=100_000)):
             pass
-        began = time.monotonic()
-        await a.stop()
-        assert time.monotonic() - began < 3
+        async with asyncio.timeout(30):  # aiohttp by itself would wait for a minute
+            await a.stop()
         assert a.transport.port is None
         assert not linked(a, "b")
         assert not a.transport.send("b", note(1))

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 import pytest
-from vcl.power.departing import NOBODY
+from vcl.power.departing import LOOK, NOBODY
 
 
 @pytest.mark.parametrize(("verb", "body"), [("cordon", {}), ("uncordon", {"bringBack": False})])
@@ -181,9 +180,8 @@ def test_a_node_that_was_drained_before_it_goes_down_is_followed_by_that_drain(v
             api.objects["virtualmachines", "web"]["status"]["claim"] = {}
 
     api.on_verb = begin
-    began = time.monotonic()
     assert vcl("node", "shutdown", "r1", "--yes").code == 0
-    assert time.monotonic() - began < NOBODY
+    assert len(api.requests("GET")) < NOBODY / LOOK
 
 
 def test_a_node_that_goes_down_has_the_vms_that_are_still_migrated_to_it(vcl: Any, api: Any) -> None:
