@@ -30,7 +30,7 @@ compiled: install
 unit: install ## the quick tests; four at a time, since many wait
 	$(BIN)/pytest -n 4 -m "not slow and not libvirt and not ceph"
 
-check: ## the quick part of `make test`: two to three minutes
+check: ## the quick part of `make test`: under two minutes
 	@$(MAKE) --no-print-directory -j2 lint types layers compiled
 	@$(MAKE) --no-print-directory unit
 

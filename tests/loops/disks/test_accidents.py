@@ -174,8 +174,10 @@ def test_who_names_a_purged_image_is_told_where_it_went_and_gets_no_blank_one(pe
     people.runs("next", "/files/data.raw")
 
 
-def test_an_image_stays_that_is_named_by_another_name_of_its_pool(people: People) -> None:
-    people.save("again", pool("again", "/files"))
+@pytest.mark.parametrize("known", [True, False], ids=["it is", "it may be: its manifest is still to come"])
+def test_an_image_stays_that_is_named_by_another_name_of_its_pool(people: People, known: bool) -> None:
+    if known:
+        people.save("again", pool("again", "/files"))
     people.save("old", vm("old", DATA))
     people.runs("old", "/files/data.raw")
     people.save("next", vm("next", DATA.replace("pool: files", "pool: again"), runStrategy="Halted"))

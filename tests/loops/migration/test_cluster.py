@@ -303,12 +303,12 @@ def test_the_writes_of_a_migration_are_as_many_as_the_next_test_cuts_at(lab: Lab
     assert 8 <= len(writes) <= WRITES, writes
 
 
-@pytest.mark.parametrize("number", tuple(map(str, range(1, WRITES + 1))))
+@pytest.mark.parametrize("number", range(1, WRITES + 1))
 @pytest.mark.parametrize("who", ["source", "target", "master"])
 @pytest.mark.parametrize("end", ["kill", "power_off"])
-def test_cut_after_each_write_one_copy_runs_in_the_end(lab: Lab, end: str, who: str, number: str) -> None:
+def test_cut_after_each_write_one_copy_runs_in_the_end(lab: Lab, end: str, who: str, number: int) -> None:
     node = lab.world.node({"source": lab.source, "target": lab.target, "master": "r1"}[who])
-    after_writes(lab, int(number), getattr(node, end))
+    after_writes(lab, number, getattr(node, end))
     lab.migrate()
     lab.world.run_for(8.0)
     (node.start if end == "kill" else node.power_on)()
