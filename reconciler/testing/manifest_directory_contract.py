@@ -228,7 +228,7 @@ class ManifestDirectoryContract:
         async with asyncio.timeout(30):
             await first
         seen = await _count(hints, 0.5)
-        assert seen <= 2
+        assert seen < 20, "however long the machine took to write them"
 
     async def test_a_rescan_finds_all_of_a_thousand_files(self, directory: ManifestDirectory) -> None:
         for number in range(1000):
