@@ -9,6 +9,7 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import math
 import os
 import sys
@@ -137,6 +138,8 @@ def _shrunk(failed: RunFailed, patience: float) -> RunFailed:
 
 
 def _soak(plan: Plan) -> Outcome:
+    gc.collect()  # the last run's world, at once; to look for it all the time costs a run a seventh
+    gc.set_threshold(200_000)
     return soak(plan, _parse, manual_fencer if plan.machines else None)
 
 
