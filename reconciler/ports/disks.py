@@ -62,7 +62,17 @@ class LayeredPool(Protocol):
     """What a pool adds whose images are built on one another, when only the images themselves tell it."""
 
     async def layers(self, *, timeout: float) -> Mapping[str, str]:
-        """The path of what each image is built on, by its name, of those that are. Raises PoolUnavailable."""
+        """The path of what each image is built on, by its name, of those that are; one in the trash by the
+        name that it had, unless another one has that. Raises PoolUnavailable."""
+        ...
+
+
+@runtime_checkable
+class TrashPool(Protocol):
+    """What a pool adds whose trash does not keep by itself what its images are built on."""
+
+    async def in_trash(self, image: str, *, timeout: float) -> bool:
+        """Whether an image there had this name, and may be a clone. Raises PoolUnavailable."""
         ...
 
 

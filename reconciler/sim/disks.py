@@ -151,10 +151,25 @@ class SimDisks:
         images = {
             path.removeprefix(f"{self._path}/"): file.backing for path, file in self.files.files.items()
         }
+        images = self._trashed() | {name: below for name, below in images.items() if below}
         return {
             name.removesuffix(f".{DiskFormat.QCOW2}"): below
             for name, below in sorted(images.items())
             if below is not None and "/" not in name and not name.startswith(".")
+        }
+
+    async def in_trash(self, image: str, *, timeout: float) -> bool:
+        """See TrashPool."""
+        await self._answers(timeout)
+        return (image if _suffix(image) else f"{image}.{DiskFormat.QCOW2}") in self._trashed()
+
+    def _trashed(self) -> dict[str, str | None]:
+        """What each file of the trash is built on, by the name that it had."""
+        trash = f"{self._path}/.trash/"
+        return {
+            path.removeprefix(trash).rpartition(".")[0]: file.backing
+            for path, file in self.files.files.items()
+            if path.startswith(trash)
         }
 
     @property

@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from reconciler.ports.disks import DiskBackend, LayeredPool
+from reconciler.ports.disks import DiskBackend, LayeredPool, TrashPool
 from reconciler.resources.errors import (
     AlreadyExists,
     DiskError,
@@ -329,6 +329,19 @@ class FileContract(DiskContract):
         await self.make(backend, "clone", CloneOf(path=template.path, format=template.format))
         assert isinstance(backend, LayeredPool)
         assert await backend.layers(timeout=self.patience) == {"clone": template.path}
+
+    async def test_a_clone_in_the_trash_is_still_built_on_its_template(self, backend: DiskBackend) -> None:
+        if not isinstance(backend, TrashPool):
+            pytest.skip("its trash is not asked")
+        assert isinstance(backend, LayeredPool)
+        template = await self.make(backend, "template", Blank(size=MIB))
+        await self.make(backend, "clone.2", CloneOf(path=template.path, format=template.format))
+        assert not await backend.in_trash("clone.2", timeout=self.patience)
+        await backend.trash("clone.2", timeout=self.patience)
+        names = ("clone", "clone.2", "clone.2.qcow2", "template")
+        trashed = [name for name in names if await backend.in_trash(name, timeout=self.patience)]
+        assert trashed == ["clone.2", "clone.2.qcow2"]
+        assert await backend.layers(timeout=self.patience) == {"clone.2": template.path}
 
     async def test_a_suffix_decides_the_format(self, backend: DiskBackend) -> None:
         assert (await self.make(backend, "a.raw", Blank(size=MIB))).format is DiskFormat.RAW

@@ -99,8 +99,12 @@ class DirectoryBackend:
 
     async def layers(self, *, timeout: float) -> Mapping[str, str]:
         """See LayeredPool."""
-        found = await self._call(self._directory.layers, timeout)
+        found = await self._call(lambda: self._directory.trashed_layers() | self._directory.layers(), timeout)
         return {name.removesuffix(f".{DiskFormat.QCOW2}"): below for name, below in found.items()}
+
+    async def in_trash(self, image: str, *, timeout: float) -> bool:
+        """See TrashPool."""
+        return await self._call(lambda: self._directory.in_trash(image), timeout)
 
     async def inspect(self, image: str, *, timeout: float) -> ImageInfo | None:
         return await self._call(lambda: self._directory.inspect(image), timeout)

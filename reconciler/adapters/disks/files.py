@@ -15,7 +15,7 @@ import os
 import re
 import stat
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -37,6 +37,7 @@ from reconciler.resources.virtualmachine import DiskFormat
 TRASH = ".trash"
 _LONGEST_NAME = 180
 _READ = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK
+_ASIDE = re.compile(r"(.+)\.\d+\.qcow2")
 _PROTOCOL = re.compile(r"^[A-Za-z][A-Za-z0-9+.-]*:")
 
 
@@ -180,14 +181,28 @@ class PoolDirectory:
 
     def layers(self) -> dict[str, str]:
         """What each file of this pool is built on, by its name, of those that are; sorted."""
-        found = {}
         with self.opened() as directory:
-            for name in sorted(os.listdir(directory)):
-                if not name.startswith(".") and suffix_format(name) is DiskFormat.QCOW2:
-                    with contextlib.suppress(DiskError), storage_errors(name):
-                        info = self._describe(directory, name, name)
-                        if info.backing is not None:
-                            found[name] = info.backing
+            names = [name for name in sorted(os.listdir(directory)) if not name.startswith(".")]
+            return self._layers(directory, {name: name for name in names})
+
+    def trashed_layers(self) -> dict[str, str]:
+        """The same of the trash, by the names that they had."""
+        with self.opened() as directory:
+            return self._layers(directory, _trashed(directory))
+
+    def in_trash(self, image: str) -> bool:
+        """Whether a qcow2 file there was this image."""
+        with self.opened() as directory:
+            return file_name(image, DiskFormat.QCOW2) in _trashed(directory).values()
+
+    def _layers(self, directory: int, names: Mapping[str, str]) -> dict[str, str]:
+        found = {}
+        for file, name in names.items():
+            if suffix_format(name) is DiskFormat.QCOW2:
+                with contextlib.suppress(DiskError), storage_errors(file):
+                    info = self._describe(directory, name, file)
+                    if info.backing is not None:
+                        found[name] = info.backing
         return found
 
 
@@ -342,6 +357,19 @@ def _backing(path: str, header: Header) -> str | None:
 def _mark(image: str, operation: str) -> str:
     """How the names of an operation's unfinished files begin; no two operations share it."""
     return f".{image}.{hashlib.sha256(operation.encode()).hexdigest()[:16]}."
+
+
+def _trashed(directory: int) -> dict[str, str]:
+    """The names that the qcow2 files of the trash had, by their paths from the pool."""
+    try:
+        bin = os.open(TRASH, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=directory)
+    except FileNotFoundError:
+        return {}
+    try:
+        found = filter(None, map(_ASIDE.fullmatch, sorted(os.listdir(bin))))
+        return {f"{TRASH}/{each[0]}": f"{each[1]}.{DiskFormat.QCOW2}" for each in found}
+    finally:
+        os.close(bin)
 
 
 def _link_aside(directory: int, name: str, bin: int) -> str:

@@ -35,5 +35,5 @@ def refuse_built_on(context: NodeContext, lost: Iterable[str]) -> None:
     one = sum(len(base.clones) for base in bases) == 1
     raise HasClones(
         f"it would write to an image on which {told} {'is' if one else 'are'} built",
-        cure="use a copy (`source: {clone: {image: ...}}`), or delete the clones first",
+        cure="use a copy (`source: {clone: {image: ...}}`), or delete the clones, from the trash too",
     )

@@ -15,6 +15,7 @@ from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.disks.keeping import DiskFacts, Tidy, tidy, without_place
+from reconciler.ports.disks import TrashPool
 from reconciler.resources import keys
 from reconciler.resources.errors import StoreError, VclError
 from reconciler.resources.kinds import Kind
@@ -124,11 +125,17 @@ class DiskKeeping:
                 )
 
     async def _is_gone(self, clone: Built) -> bool:
-        backend = self._context.pools.all().get(clone.pool)
+        """One in a trash may come back. Of a trash that is not asked it counts as long as it is told of."""
+        backend, timeout = self._context.pools.all().get(clone.pool), self._context.deadlines.disk
         if backend is None:
             return False
         try:
-            return await backend.inspect(clone.image, timeout=self._context.deadlines.disk) is None
+            if isinstance(backend, TrashPool):
+                trashed = await backend.in_trash(clone.image, timeout=timeout)
+            else:
+                stone = self._context.views.record(keys.volume(clone.pool, clone.image), VolumeRecord)
+                trashed = stone is not None and bool(stone.trashed)
+            return not trashed and await backend.inspect(clone.image, timeout=timeout) is None
         except VclError as error:
             log.info("whether %s is there is not known: %s", clone.where, error.message)
             return False

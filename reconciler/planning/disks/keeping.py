@@ -69,18 +69,16 @@ def tidy(facts: DiskFacts, now: str) -> Tidy:
         for key, clones in built.items()
         if key not in facts.bases or clones != set(facts.bases[key].clones)
     }
-    # A clone that is in a trash may come back, as long as it is told of.
-    stones = {key for key, volume in facts.volumes.items() if volume.trashed}
     orphans = tuple(
         (key, clone)
         for key, base in sorted(facts.bases.items())
         for clone in base.clones
         if key not in puts and (clone.pool, clone.image) not in used
-        if keys.volume(clone.pool, clone.image) not in stones
     )
     living = facts.living
     gone = [
         key for key in (*facts.places, *facts.tpms) if living is not None and keys.owner_of(key) not in living
     ]
+    stones = {key for key, volume in facts.volumes.items() if volume.trashed}
     old = [key for key in stones if later(facts.volumes[key].trashed, STONE_SECONDS) < now]
     return Tidy(puts=puts, deletes=tuple(sorted([*gone, *old])), orphans=orphans)

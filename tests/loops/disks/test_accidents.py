@@ -8,7 +8,9 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
+from reconciler.resources.transactions import Txn
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, default_pool, pool, vm
 
@@ -232,6 +234,23 @@ def test_a_template_is_not_written_under_clones_of_which_the_store_knows_nothing
     people.save("golden", vm("golden", ROOT))
     people.says("golden", "would write to an image on which other/later is built")
     del people.files.files["/other/later.qcow2"]
+    people.runs("golden", "/files/golden.root.raw")
+
+
+@pytest.mark.parametrize("told", [True, False], ids=["just purged", "long ago, or before an older store"])
+def test_a_template_is_not_written_until_its_clone_has_left_the_trash(people: People, told: bool) -> None:
+    people.files.add("/files/golden.root.raw", size=1 << 30)
+    people.save("image", IMAGE)
+    people.save("clone", vm("clone", "{name: root, pool: files, format: qcow2, source: {image: golden}}"))
+    people.runs("clone", "/files/clone.root.qcow2")
+    people.delete("clone")
+    people.delete("golden", kind=Kind.IMAGE)
+    if not told:
+        people.world.storage.cluster.apply(Txn(id="lost", deletes=(keys.volume("files", "clone.root"),)))
+    people.world.run_for(60.0)
+    people.save("golden", vm("golden", ROOT))
+    people.says("golden", "would write to an image on which files/clone.root is built", "from the trash too")
+    del people.files.files["/files/.trash/clone.root.qcow2.1"]
     people.runs("golden", "/files/golden.root.raw")
 
 

@@ -79,9 +79,7 @@ def test_a_tombstone_stands_for_thirty_days(trashed, goes):
     assert tidy(facts, NOW).deletes == ((ROOT,) if goes else ())
 
 
-def test_a_clone_without_a_vm_is_looked_for_unless_it_is_in_a_trash():
+def test_a_clone_without_a_vm_is_looked_for():
     golden, clone = keys.base("a/golden"), Built(pool="files", image="web.root")
     bases = {golden: BaseRecord(clones=(clone,))}
     assert tidy(DiskFacts(living=(), bases=bases), NOW).orphans == ((golden, clone),)
-    trashed = {ROOT: volume(trashed=NOW)}
-    assert tidy(DiskFacts(living=(), bases=bases, volumes=trashed), NOW).orphans == ()
