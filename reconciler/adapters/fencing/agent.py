@@ -119,18 +119,21 @@ class AgentFencer:
             raise FenceFailed(why, cure=CURE)
 
     async def _until_off(self, order: FenceOrder, deadline: float) -> None:
-        while True:
-            done = await self._run(order, "status", deadline)
-            if done.status == OFF:
-                return
-            if done.status != ON:
-                raise self._failure(order, "status", done)
-            if deadline - time.monotonic() < LOOK:
+        done = await self._run(order, "status", deadline)
+        while done.status == ON:
+            await asyncio.sleep(min(LOOK, deadline - time.monotonic()))
+            try:
+                done = await self._run(order, "status", deadline)
+            except FenceFailed as error:
+                if time.monotonic() < deadline:
+                    raise
+                # The last question is nearly always cut short: what counts is the answer before it.
                 raise FenceFailed(
                     f"{order.settings['agent']} has switched {order.node} off, and says that it is still on",
                     cure="look at the host, and at the plug or BMC that the node's `fencing` names",
-                )
-            await asyncio.sleep(LOOK)
+                ) from error
+        if done.status != OFF:
+            raise self._failure(order, "status", done)
 
     async def _run(self, order: FenceOrder, action: str, deadline: float) -> Finished:
         name, left = order.settings["agent"], deadline - time.monotonic()

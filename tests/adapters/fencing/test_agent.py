@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
-import time
+import select
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
@@ -31,9 +32,10 @@ case "$action/$mode" in
   metadata/*) cat "$dir/metadata"; exit 0 ;;
   off/hang) sleep 600 & echo $! > "$dir/child"; wait ;;
   off/fail) echo "Unable to connect with password hunter2" >&2; exit 1 ;;
-  off/lie) exit 0 ;;
+  off/lie | off/tire) exit 0 ;;
   off/slow) echo later > "$dir/state"; exit 0 ;;
   off/*) echo off > "$dir/state"; exit 0 ;;
+  status/tire) [ -e "$dir/asked" ] && sleep 600; touch "$dir/asked"; exit 0 ;;
   status/mute) exit 1 ;;
   status/slow) state=$(cat "$dir/state"); echo off > "$dir/state"; [ "$state" = off ] && exit 2; exit 0 ;;
   status/*) [ "$(cat "$dir/state" 2>/dev/null)" = off ] && exit 2; exit 0 ;;
@@ -96,9 +98,13 @@ async def test_it_is_switched_off_and_then_asked_and_never_rebooted(
     assert not any("reboot" in line or line.startswith("agent=") for line in heard)
 
 
-async def test_an_agent_that_says_off_while_the_host_is_on_is_no_proof(fencer: AgentFencer) -> None:
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", ["lie", "tire"], ids=["again and again", "and the time ends in a question"])
+async def test_an_agent_that_says_off_while_the_host_is_on_is_no_proof(
+    fencer: AgentFencer, mode: str
+) -> None:
     with pytest.raises(FenceFailed, match="says that it is still on"):
-        await fencer.fence(order(mode="lie"), CountingGuard(), timeout=1.5)
+        await fencer.fence(order(mode=mode), CountingGuard(), timeout=4.0)
 
 
 async def test_a_host_that_takes_a_moment_to_go_off_is_waited_for(fencer: AgentFencer) -> None:
@@ -119,17 +125,15 @@ async def test_a_failure_is_told_without_the_password(fencer: AgentFencer) -> No
     assert "hunter2" not in str(failed.value)
 
 
+@pytest.mark.slow
 async def test_a_dead_bmc_ends_with_its_whole_process_group(fencer: AgentFencer, tmp_path: Path) -> None:
     with pytest.raises(FenceFailed, match="did not finish `off` of r3 in time"):
-        await fencer.fence(order(mode="hang"), CountingGuard(), timeout=1.0)
-    child = int((tmp_path / "child").read_text())
-    deadline = time.monotonic() + 5.0
-    while Path(f"/proc/{child}/stat").exists() and time.monotonic() < deadline:
-        if Path(f"/proc/{child}/stat").read_text().split(")")[1].split()[0] == "Z":
-            break
-        time.sleep(0.01)
-    else:
-        assert not Path(f"/proc/{child}").exists()
+        await fencer.fence(order(mode="hang"), CountingGuard(), timeout=4.0)
+    with contextlib.suppress(ProcessLookupError):
+        child = os.pidfd_open(int((tmp_path / "child").read_text()))
+        ended, _, _ = select.select([child], [], [], 30.0)
+        os.close(child)
+        assert ended
 
 
 @pytest.mark.parametrize(
