@@ -1,5 +1,5 @@
 # Two commands matter: `make demo` shows vcl at work, `make test` proves it.
-.PHONY: help install check compiled changed test lint types layers unit bite chaos soak demo demo-stop lab lab-stop clean-lab packages clean
+.PHONY: help install check compiled changed test lint types layers unit shaken bite chaos soak demo demo-stop lab lab-stop clean-lab packages clean
 .DEFAULT_GOAL := help
 
 BIN := .venv/bin
@@ -29,6 +29,9 @@ compiled: install
 
 unit: install ## the quick tests; four at a time, since many wait
 	$(BIN)/pytest -n 4 -m "not slow and not libvirt and not ceph"
+
+shaken: install ## the quick tests with pauses and stalls at random, which show races and flakes
+	$(BIN)/python -m pytest -p tests.shaking -n 6 -m "not slow and not libvirt and not ceph"
 
 check: ## the quick part of `make test`: under two minutes
 	@$(MAKE) --no-print-directory -j2 lint types layers compiled

@@ -1,37 +1,8 @@
-"""The loops are tested against twins, so nothing comes from outside while they wait: it takes no time."""
+"""The loops are tested against twins, without waiting."""
 
 import asyncio
-import selectors
 
-TURN = 0.0001
-"""Seconds that one turn of the loop takes, on a busy machine as on an idle one."""
-
-
-class Impatient(asyncio.SelectorEventLoop):
-    """Its clock jumps to the next timer, and stands still while a thread is at work."""
-
-    def __init__(self):
-        self._now = 1000.0
-        self._working = set()
-        selector = selectors.DefaultSelector()
-        wait = selector.select
-
-        def select(timeout):
-            ready = wait(None if timeout is None or (timeout and self._working) else 0)
-            self._now += TURN + (0.0 if ready else timeout or 0.0)
-            return ready
-
-        selector.select = select
-        super().__init__(selector)
-
-    def time(self):
-        return self._now
-
-    def run_in_executor(self, executor, func, *args):
-        work = super().run_in_executor(executor, func, *args)
-        self._working.add(work)
-        work.add_done_callback(self._working.discard)
-        return work
+from tests.impatient import Impatient
 
 
 def pytest_asyncio_loop_factories(config, item):

@@ -16,15 +16,15 @@ class SlowLink:
 
     def __init__(self) -> None:
         self.told = threading.Event()
-        self._done: list[Callable[[], None]] = []
+        self.unanswered: list[Callable[[], None]] = []
 
     def notify(self, message: str, *, timeout: float, done: Callable[[], None]) -> None:
-        self._done.append(done)
+        self.unanswered.append(done)
         self.told.set()
 
     def answer(self) -> None:
-        while self._done:
-            self._done.pop()()
+        while self.unanswered:
+            self.unanswered.pop()()
 
 
 def begun(drain: float = 30.0) -> tuple[Hints, SlowLink]:
@@ -39,10 +39,9 @@ def begun(drain: float = 30.0) -> tuple[Hints, SlowLink]:
 
 def test_the_end_waits_for_a_notification_under_way() -> None:
     hints, link = begun()
-    late = threading.Timer(0.3, link.answer)
-    late.start()
+    threading.Timer(0.3, link.answer).start()
     assert hints.join(30.0)
-    assert not late.is_alive()
+    assert not link.unanswered
 
 
 def test_one_that_is_never_answered_is_told_of() -> None:
