@@ -3,6 +3,7 @@ over is shut out before its claim is emptied, and what somebody else holds is le
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from typing import Any
@@ -11,11 +12,13 @@ import pytest
 
 from reconciler.adapters.host.clock import SystemIds
 from reconciler.loops.disks.access.clients import NetworkClients
+from reconciler.loops.disks.keeping import SWEEP_SECONDS
 from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason
 from reconciler.resources.errors import ImageInUse
 from reconciler.resources.images import RbdName
 from reconciler.resources.kinds import Kind
+from reconciler.resources.places import BaseRecord, Built
 from reconciler.resources.records import Claim, ClaimPhase, DiskClaim, Intent, dump
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.ceph import SimCeph, SimClient
@@ -344,6 +347,21 @@ async def test_a_vm_that_gives_up_its_purged_disk_gets_new_uefi_variables_too(no
     await node.until(lambda: node.views.vm("web") is None)
     await node.apply("web", {**SMALL, "firmware": "uefi", "disks": [{**DISK, "replaces": "ceph/web.root"}]})
     await node.until(lambda: node.phase("web") == "Running")
+
+
+async def test_a_clone_in_cephs_trash_counts_as_long_as_it_is_told_of(world: World, node: SimNode) -> None:
+    golden = keys.base("ceph/golden")
+    await node.apply("web", {**SMALL, "deletionPolicy": "Delete", "disks": [DISK]})
+    await node.until(lambda: node.phase("web") == "Running")
+    built = dump(BaseRecord(clones=(Built(pool="ceph", image="web.root"),)))
+    await world.store.txn(Txn(id="a clone", puts=(Put(key=golden, value=built),)), timeout=1.0)
+    await node.delete("web")
+    await node.until(lambda: node.views.vm("web") is None)
+    await asyncio.sleep(3 * SWEEP_SECONDS)
+    assert node.views.record(golden, BaseRecord) is not None
+    await world.store.txn(Txn(id="30 days", deletes=(keys.volume("ceph", "web.root"),)), timeout=1.0)
+    await asyncio.sleep(3 * SWEEP_SECONDS)
+    assert node.views.record(golden, BaseRecord) is None
 
 
 async def test_uefi_variables_are_never_taken_for_a_disk_nor_a_disk_for_them(
