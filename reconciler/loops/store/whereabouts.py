@@ -125,7 +125,9 @@ class Whereabouts:
         if not unheard(self.nodes()):
             return ""
         revision = self._views.cache.revision_of(keys.pin(name))
-        return unseen(name, identities, revision, self.nodes_now(), self._shared())
+        claim = self._views.claim(name)
+        claimed = claim is not None and bool(claim.node)
+        return unseen(name, identities, revision, self.nodes_now(), self._shared(), claimed=claimed)
 
     def anywhere(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM that no record gives to anybody may run all the same, on whatever node; empty when it is

@@ -397,6 +397,8 @@ def _absent_claimed(view: VmView) -> Decision:
     prepared = _prepared(view)
     if prepared is None:
         return Decision(step=Step.PREPARE, phase=Phase.PROVISIONING, message="looking at its disks")
+    if view.unseen:
+        return Decision(step=Step.RELEASE, phase=None, message=view.unseen)
     if prepared.missing:
         return Decision(step=Step.PROVISION, phase=Phase.PROVISIONING, message="making its disks")
     if claim.phase is ClaimPhase.PROVISIONING or set(prepared.identities) != set(claim.disks):

@@ -237,18 +237,29 @@ def _migrated(vm: Missed, nodes: Nodes) -> str:
     )
 
 
-def unseen(name: str, identities: Sequence[str], revision: int, nodes: Nodes, shared: frozenset[str]) -> str:
+def unseen(
+    name: str,
+    identities: Sequence[str],
+    revision: int,
+    nodes: Nodes,
+    shared: frozenset[str],
+    *,
+    claimed: bool = False,
+) -> str:
     """Why a VM with these images may run on a node that was not heard since the store was made, or put back.
 
     Files that are there already may be open elsewhere. A new image in a pool that every node sees (`shared`)
     has never had a guest, and who has one in Ceph open is seen there; a VM without either shows nothing, and
     waits if a person has accepted the store: others may have been there before it. So does each VM that the
     cluster had by then: what runs may have other images than its manifest names. `revision`: of the record of
-    its last start, which is of this store's own time when it is younger.
+    its last start, which is of this store's own time when it is younger. `claimed`: its start has begun. That
+    proves nothing in a store that was put back, but a VM that is younger may have made its files since.
     """
     silent = unheard(nodes)
     learning = nodes.learning
     if not silent or learning is None or revision > learning.since:
+        return ""
+    if claimed and name not in learning.vms:
         return ""
     images = images_in(identities)
     files = [image for image in images if not image.startswith(NAMES) and not RbdIdentity.parse(image)]

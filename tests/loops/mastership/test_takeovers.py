@@ -15,7 +15,7 @@ from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.resources.inventories import LEARNT, Inventory, Learning, Stray
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Claim, Event, SpecRecord, dump, load
+from reconciler.resources.records import Claim, ClaimPhase, Event, SpecRecord, dump, load
 from reconciler.resources.status import Phase, VmNodeStatus
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Guest, Life
@@ -272,6 +272,33 @@ def test_a_vm_that_has_moved_since_is_not_started_where_an_old_store_has_it(worl
     world.storage.cluster.restore(backup)
     world.node(home).power_on()
     world.node(home).kill()
+    lab.accept(*(name for name in NODES if name != there))
+    world.run_for(60.0)
+    assert lab.runs("web") == runs
+    lab.accept(there)
+    lab.until_recorded("web")
+    assert lab.runs("web") == runs
+
+
+@pytest.mark.parametrize("phase", [ClaimPhase.PROVISIONING, ClaimPhase.STARTING])
+def test_a_start_that_an_old_store_has_half_of_is_not_finished_while_a_host_is_not_heard(
+    world: World, phase: ClaimPhase
+) -> None:
+    lab = Lab(world, *NODES)
+    lab.cluster.save("r1", "web.yaml", vm("web", "files").encode())
+
+    def claim() -> Claim:
+        return load(Claim, lab.record(keys.claim("web")))
+
+    world.run_until(lambda: claim().node and claim().phase is phase, 60.0, "it is being started")
+    home, backup = claim().node, world.storage.cluster.backup()
+    lab.until_recorded("web")
+    lab.save("node", MAINTENANCE.format(home, "true"))
+    world.run_until(lambda: home not in lab.copies("web") and lab.recorded("web"), 60.0, "it moves")
+    lab.save("node", MAINTENANCE.format(home, "false"))
+    (there,), runs = lab.copies("web"), lab.runs("web")
+    lab.stop_all()
+    world.storage.cluster.restore(backup)
     lab.accept(*(name for name in NODES if name != there))
     world.run_for(60.0)
     assert lab.runs("web") == runs
