@@ -307,6 +307,21 @@ def test_a_start_that_an_old_store_has_half_of_is_not_finished_while_a_host_is_n
     assert lab.runs("web") == runs
 
 
+def test_a_vm_that_is_younger_than_an_old_store_starts_on_its_new_file_while_a_host_is_not_heard(
+    world: World,
+) -> None:
+    lab = Lab(world, *NODES)
+    backup = world.storage.cluster.backup()
+    lab.save("other", pool("other", "/other"))
+    lab.stop_all()
+    world.storage.cluster.restore(backup)
+    lab.accept("r1", "r2")
+    world.run_for(30.0)
+    assert load(Learning, lab.record(LEARNT)).unheard == ("r3",)
+    lab.save("web", vm("web", "files"))
+    lab.until_recorded("web")
+
+
 def test_a_vm_with_another_disk_waits_for_a_host_that_may_run_it_with_the_earlier_one(
     world: World,
 ) -> None:
