@@ -87,7 +87,7 @@ def note_failure(
     """Count a failed attempt, at that step, and set the earliest next one."""
     reason = error.reason if isinstance(error, (DiskError, StartFailed)) else type(error).__name__
     _fail(context, name, state, reason, str(error))
-    state.memory = replace(state.memory, prepared=None, failed=step)
+    state.memory = replace(state.memory, prepared=None, failed=step, failed_at=context.clock.monotonic())
 
 
 def explained(

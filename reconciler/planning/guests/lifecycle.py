@@ -30,6 +30,9 @@ STOP_POLL = 1.0
 DESTROY_AGAIN = 1.0
 """Seconds before a domain that was destroyed and is still there is destroyed again."""
 
+FENCED_AGAIN = 1.0
+"""Seconds before a fenced node repeats a step that failed: it cannot come back until it is empty."""
+
 LOOK_AGAIN = 2.0
 """Seconds between looks at what depends on who is heard."""
 
@@ -49,9 +52,10 @@ _BEFORE_LEARNT = (Step.WAIT, Step.RELEASE, Step.COMMIT, Step.CANCEL, Step.CUT_SH
 
 def decide(view: VmView) -> Decision:
     """The next action for the VM on this node."""
-    decision = _decide(view)
-    if decision.step is view.memory.failed and view.now < view.memory.retry_at and not view.here.fenced:
-        return _wait(None, "", view.memory.retry_at)
+    decision, memory = _decide(view), view.memory
+    again = min(memory.retry_at, memory.failed_at + FENCED_AGAIN) if view.here.fenced else memory.retry_at
+    if decision.step is memory.failed and view.now < again:
+        return _wait(None, "", again)
     if not view.here.unlearnt or view.here.fenced or decision.step in _BEFORE_LEARNT:
         return decision
     runs = isinstance(view.seen.observed, Observed) and not never_ran(view.seen.observed)
@@ -381,8 +385,7 @@ def _absent_claimed(view: VmView) -> Decision:
         return Decision(step=Step.RELEASE, phase=None, message="the domain is gone")
     if claim.uid != view.wanted.uid or _other_controller(view, claim):
         return Decision(step=Step.RELEASE, phase=None, message="it was claimed for an earlier spec")
-    deleting = view.wanted.desired is not None and view.wanted.desired.wish is Wish.DELETED
-    if deleting and view.wanted.purge and not claim.purged:
+    if _purges(view):
         return Decision(step=Step.PURGE, phase=Phase.TERMINATING, message="trashing its images")
     if not _runs_here(view):
         return Decision(step=Step.RELEASE, phase=None, message=_stop_reason(view))
@@ -406,6 +409,14 @@ def _absent_claimed(view: VmView) -> Decision:
     return Decision(step=Step.CREATE, phase=Phase.STARTING, message="starting")
 
 
+def _purges(view: VmView) -> bool:
+    """Whether its images are still to be put aside. A fenced node leaves that to another: its claims may be
+    taken at any moment."""
+    deleting = view.wanted.desired is not None and view.wanted.desired.wish is Wish.DELETED
+    done = view.claim is not None and view.claim.purged
+    return deleting and view.wanted.purge and not done and not view.here.fenced
+
+
 def _prepared(view: VmView) -> Prepared | None:
     """What was found for this very spec."""
     found = view.memory.prepared
@@ -425,10 +436,9 @@ def _absent_unclaimed(view: VmView) -> Decision:
     desired = view.wanted.desired
     if desired is None or not _bound_here(view):
         return _wait(_resting_phase(view) if _last_here(view) else None, desired.reason if desired else "")
-    purges = desired.wish is Wish.DELETED and view.wanted.purge and not (view.claim and view.claim.purged)
-    if view.elsewhere and (purges or _runs_here(view)):
+    if view.elsewhere and (_purges(view) or _runs_here(view)):
         return _wait(Phase.UNKNOWN, view.elsewhere, view.now + LOOK_AGAIN)
-    if purges:
+    if _purges(view):
         return Decision(step=Step.CLAIM, phase=Phase.TERMINATING, message="claiming it to trash its images")
     if desired.wish is Wish.RUN and view.wanted.leaving:
         return _wait(Phase.STOPPED, view.wanted.leaving)

@@ -72,6 +72,7 @@ class Memory:
     thaw_at: float = 0.0
     failed: Step | None = None
     """What failed last: it is not done again before `retry_at`."""
+    failed_at: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

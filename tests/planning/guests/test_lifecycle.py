@@ -169,6 +169,19 @@ def test_a_step_that_failed_is_not_done_again_before_its_pause_is_over() -> None
         assert decide(view(**case, memory=memory, now=110.0)).step is failed
 
 
+def test_a_fenced_node_repeats_a_step_that_failed_after_a_second_however_long_its_pause() -> None:
+    memory = Memory(retry_at=160.0, failed=Step.DESTROY_FOREIGN, failed_at=100.0)
+    left = view(claim=replace(MINE, node="r2"), observed=domain(), fenced=True, memory=memory)
+    assert (decide(left).step, decide(left).wake) == (Step.WAIT, 101.0)
+    assert decide(but(left, now=101.0)).step is Step.DESTROY_FOREIGN
+
+
+def test_a_fenced_node_leaves_a_purge_to_another() -> None:
+    deleted = view(desired=DELETED, purge=True, fenced=True)
+    assert decide(deleted).step is Step.WAIT
+    assert decide(but(deleted, claim=replace(MINE, phase=ClaimPhase.STARTING))).step is Step.RELEASE
+
+
 def test_a_claim_is_on_the_images_of_the_start_and_on_no_others() -> None:
     ready = Memory(prepared=Prepared(uid="u1", generation=1, identities=("fs/1",)))
     for disks, step in (((), Step.EXTEND), (("fs/1",), Step.CREATE), (("fs/1", "fs/2"), Step.EXTEND)):
