@@ -107,11 +107,23 @@ class Lab:
         self.world.run_for(40.0)
         (home,) = self.copies("web")
         backup = self.world.storage.cluster.backup()
+        self.drain(home)
+        return home, backup
+
+    def drain(self, home: str) -> None:
         self.save("node", MAINTENANCE.format(home, "true"))
         self.world.run_until(
             lambda: home not in self.copies("web") and self.recorded("web"), 60.0, "it moves"
         )
-        return home, backup
+
+    def starts_nothing_without(self, there: str, runs) -> None:
+        """The others accept the store first; `web` goes on where it is, and is taken over there."""
+        self.accept(*(name for name in NODES if name != there))
+        self.world.run_for(60.0)
+        assert self.runs("web") == runs
+        self.accept(there)
+        self.until_recorded("web")
+        assert self.runs("web") == runs
 
     def stop_all(self) -> None:
         for name in self.cluster.hosts:
@@ -272,12 +284,7 @@ def test_a_vm_that_has_moved_since_is_not_started_where_an_old_store_has_it(worl
     world.storage.cluster.restore(backup)
     world.node(home).power_on()
     world.node(home).kill()
-    lab.accept(*(name for name in NODES if name != there))
-    world.run_for(60.0)
-    assert lab.runs("web") == runs
-    lab.accept(there)
-    lab.until_recorded("web")
-    assert lab.runs("web") == runs
+    lab.starts_nothing_without(there, runs)
 
 
 @pytest.mark.parametrize("phase", [ClaimPhase.PROVISIONING, ClaimPhase.STARTING])
@@ -293,18 +300,12 @@ def test_a_start_that_an_old_store_has_half_of_is_not_finished_while_a_host_is_n
     world.run_until(lambda: claim().node and claim().phase is phase, 60.0, "it is being started")
     home, backup = claim().node, world.storage.cluster.backup()
     lab.until_recorded("web")
-    lab.save("node", MAINTENANCE.format(home, "true"))
-    world.run_until(lambda: home not in lab.copies("web") and lab.recorded("web"), 60.0, "it moves")
+    lab.drain(home)
     lab.save("node", MAINTENANCE.format(home, "false"))
     (there,), runs = lab.copies("web"), lab.runs("web")
     lab.stop_all()
     world.storage.cluster.restore(backup)
-    lab.accept(*(name for name in NODES if name != there))
-    world.run_for(60.0)
-    assert lab.runs("web") == runs
-    lab.accept(there)
-    lab.until_recorded("web")
-    assert lab.runs("web") == runs
+    lab.starts_nothing_without(there, runs)
 
 
 def test_a_vm_that_is_younger_than_an_old_store_starts_on_its_new_file_while_a_host_is_not_heard(
