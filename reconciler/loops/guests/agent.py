@@ -39,7 +39,7 @@ from reconciler.loops.host.context import NodeContext, VmState
 from reconciler.loops.host.workqueue import WorkQueue
 from reconciler.loops.migration.host import MigrationHost
 from reconciler.loops.placement.input import outgrown
-from reconciler.planning.backoff import delay
+from reconciler.planning.backoff import FIRST, delay
 from reconciler.planning.guests.hangs import interrupted
 from reconciler.planning.guests.lifecycle import decide, leaves
 from reconciler.planning.guests.view import Decision, Here, Seen, Step, VmView, Wanted
@@ -67,6 +67,8 @@ log = logging.getLogger(__name__)
 RESYNC = 30.0
 WORKERS = 8
 STEPS_PER_LOOK = 16
+CATCH_UP = 0.05
+"""Seconds that the store's copy gets after a conflict, and so many more after each further one."""
 
 _PREFIXES = (
     keys.CLAIMS,
@@ -265,10 +267,11 @@ class Agent:
         try:
             await self.turns.give(name, lambda: self._look(name, state))
             await self._settle(name, state)
-            state.unknown_count = 0
+            state.unknown_count = state.conflicts = 0
         except ConflictError as error:
+            state.conflicts += 1
             log.info("vm %s: %s; looking again", name, error.message)
-            self._queue.add_at(name, now + 0.05)
+            self._queue.add_at(name, now + min(state.conflicts * CATCH_UP, FIRST))
         except (StoreError, ControllerUnavailable) as error:
             state.unknown_count += 1
             wait = delay(state.unknown_count, self._context.ids.jitter())

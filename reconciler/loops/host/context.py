@@ -135,8 +135,9 @@ class VmState:
     making_since: float | None = None
     notes: tuple[str, ...] = ()
     failures: Failures = field(default_factory=Failures)
-    failing: bool = False
     unknown_count: int = 0
+    conflicts: int = 0
+    """Looks in a row that were decided on an old state."""
     last: Observed | None = None
     guest: GuestInfo = field(default_factory=GuestInfo)
     guest_read_at: float = float("-inf")

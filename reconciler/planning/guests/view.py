@@ -52,9 +52,9 @@ class Prepared:
 class Memory:
     """What the agent remembers of a VM between looks; lost with the daemon, and never needed for safety.
 
-    Times are monotonic seconds. `resumed`: the incarnation that was told to run, `resume_unknown`: its
-    outcome is not known. `create_unknown`: a creation timed out and may still arrive. `stilled`: it was
-    suspended for a snapshot; `thaw_at`: when its file systems are told again to go on.
+    Times are monotonic seconds. `resumed`: the incarnation that was told to run. `create_unknown`: a creation
+    timed out and may still arrive. `stilled`: it was suspended for a snapshot; `thaw_at`: when its file
+    systems are told again to go on.
     """
 
     prepared: Prepared | None = None
@@ -63,7 +63,6 @@ class Memory:
     stop_asked: float = 0.0
     retry_at: float = 0.0
     resumed: str = ""
-    resume_unknown: bool = False
     create_unknown: bool = False
     io_retry_at: float = 0.0
     committed: str = ""

@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -13,6 +14,7 @@ import pytest
 from reconciler.adapters.host.clock import SystemIds
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
+from reconciler.resources.errors import ConflictError
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, Intent, dump
 from reconciler.sim.clock import LoopClock
@@ -257,3 +259,21 @@ async def test_images_in_use_are_a_condition_only_until_the_vm_runs(world: World
     await node.until(lambda: node.phase("web") == "Running")
     assert "ImageInUse" not in conditions()
     assert "FailedOnNode" in conditions()
+
+
+async def test_a_conflict_that_lasts_is_tried_less_and_less_often(node: SimNode, monkeypatch) -> None:
+    """The store's copy can be behind for as long as its watch is slow."""
+    tries = []
+
+    async def behind(context, job, claim, **more):
+        tries.append(asyncio.get_running_loop().time())
+        raise ConflictError("decided on an old state")
+
+    with monkeypatch.context() as patch:
+        patch.setattr("reconciler.loops.guests.steps.actions.commit_claim", behind)
+        await node.apply("web", SMALL)
+        await asyncio.sleep(20.0)
+    pauses = [later - earlier for earlier, later in pairwise(tries)]
+    assert pauses[0] < 0.1
+    assert pauses[-1] == pytest.approx(1.0, abs=0.01)
+    await node.until(lambda: node.phase("web") == "Running", seconds=1.5)
