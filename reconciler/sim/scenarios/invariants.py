@@ -11,11 +11,13 @@
 * At most one guest writes to a file, and none to one on which others are built.
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
-* No loop fails.
+* No loop fails, and none repeats itself without a pause.
 """
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from reconciler.loops.manifests.reader import digest
@@ -36,6 +38,9 @@ PATIENCE = 60.0
 """Seconds that a command may take."""
 MASTERS = (keys.BINDINGS, keys.MASTER_STATUS)
 """What only the master writes."""
+SPINS, WINDOW = 100, 10.0
+"""A node that says the same so often within so many seconds does not pause between its tries."""
+FIGURES = re.compile(r"(?<=[ (])[\d.]+(?= )")
 
 
 class InvariantBroken(SimulationError):
@@ -65,6 +70,7 @@ class Invariants:
         self._given: object = None
         """What `_runs` follows from; few events change it."""
         self._lines = 0
+        self._said: Counter[tuple[str, float, str]] = Counter()
         cluster.world.storage.cluster.judges.append(self._judge)
         cluster.world.always(self.check)
 
@@ -165,6 +171,10 @@ class Invariants:
         for line in lines[self._lines :]:
             if line.text.startswith("ERROR ") and ("failed" in line.text or "Traceback" in line.text):
                 self._broken.append(f"{line.node}: {line.text}")
+            said = line.node, line.at // WINDOW, FIGURES.sub("", line.text)
+            self._said[said] += 1
+            if line.node and self._said[said] == SPINS:
+                self._broken.append(f"{line.node} said {SPINS} times within {WINDOW:g} s: {line.text}")
         self._lines = len(lines)
 
     # -- what the store accepted -----------------------------------------------------------------------

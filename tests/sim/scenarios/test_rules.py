@@ -3,7 +3,10 @@ event, and `make bite` plays each one again with its rule taken out."""
 
 from __future__ import annotations
 
+import asyncio
+import logging
 from collections.abc import Callable
+from contextlib import nullcontext
 
 import pytest
 
@@ -252,3 +255,16 @@ def test_a_fenced_host_is_not_let_in_while_a_guest_is_left_on_it() -> None:
         world.node(victim).power_on()
         world.run_until(lambda: site.record(victim) is None, 60.0, "its next boot is let in")
         assert not site.ceph.bars(victim)
+
+
+@pytest.mark.parametrize(("pause", "spins"), [(0.05, True), (0.2, False)])
+def test_a_loop_that_tries_without_a_pause_is_found_out(pause: float, spins: bool) -> None:
+    async def trying(ports: object) -> None:
+        for count in range(300):
+            logging.getLogger("reconciler.loops").warning("it is held (%d times)", count)
+            await asyncio.sleep(pause)
+
+    with World(seed=3) as world:
+        name = Site(world).started().owner()
+        with pytest.raises(InvariantBroken, match=f"{name} said 100 times") if spins else nullcontext():
+            world.call(name, trying, 70.0)
