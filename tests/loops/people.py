@@ -95,6 +95,18 @@ class People:
         found = self.world.storage.cluster.get([key]).get(key)
         return found.value if found is not None else None
 
+    def put_back(self, backup: object, but: str = "") -> None:
+        """That store, which all nodes accept but this one, whose vcld stays off."""
+        for name in self.cluster.hosts:
+            self.world.node(name).stop()
+        self.world.run_for(3.0)
+        self.world.storage.put_back(backup)
+        for name, host in self.cluster.hosts.items():
+            host.accepts = True
+            if name != but:
+                self.world.node(name).start()
+        self.world.run_for(60.0)
+
     def power_cut(self, name: str) -> None:
         """Its host loses its guests."""
         claim = load(Claim, self.stored(keys.claim(name)) or b"{}")

@@ -27,6 +27,7 @@ from reconciler.resources.records import SpecRecord, VolumeRecord, dump
 from reconciler.resources.virtualmachine import Disk, VirtualMachineSpec
 
 BACK = "it came back while the others were put aside"
+ANOTHER = "it is another image than the store knows"
 IN_TRASH = "look into the trash of pool '{}'"
 
 
@@ -118,7 +119,17 @@ class Purge:
         asked = sorted(pools_naming(name, others) - {pool})
         places = {(pool, name), *[(each, name) for each in asked if await self._has(each, name, info)]}
         why = spared(places, info.path, others, base, made=made)
+        known = place or volume
+        if not why and known is not None and await self._is_another(meta.name, info, known.identity):
+            why = ANOTHER
         return _Image(pool=pool, name=name, info=info, volume=volume, why=why)
+
+    async def _is_another(self, vm: str, info: ImageInfo, recorded: str) -> bool:
+        """Whether the image may be a later VM's: a store that was put back has not heard of those."""
+        whereabouts = self._context.whereabouts
+        if whereabouts is None or not whereabouts.outdated(vm):
+            return False
+        return recorded not in await with_former(self._context, [info.identity])
 
     async def _has(self, pool: str, name: str, info: ImageInfo) -> bool:
         """Whether another pool may be the image's under another name; one that is away may."""

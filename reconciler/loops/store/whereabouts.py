@@ -125,9 +125,14 @@ class Whereabouts:
         if not unheard(self.nodes()):
             return ""
         revision = self._views.cache.revision_of(keys.pin(name))
-        claim = self._views.claim(name)
-        claimed = claim is not None and bool(claim.node)
-        return unseen(name, identities, revision, self.nodes_now(), self._shared(), claimed=claimed)
+        claim, record = self._views.claim(name), self._views.spec_record(Kind.VIRTUAL_MACHINE, name)
+        begun = bool((claim and claim.node) or (record and record.metadata.deletion_timestamp))
+        return unseen(name, identities, revision, self.nodes_now(), self._shared(), begun=begun)
+
+    def outdated(self, name: str) -> bool:
+        """Whether the VM has not run since a person accepted the store: anything may have become of it."""
+        learning = self.nodes().learning or Learning()
+        return bool(learning.by) and self._views.cache.revision_of(keys.pin(name)) <= learning.since
 
     def anywhere(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM that no record gives to anybody may run all the same, on whatever node; empty when it is

@@ -386,6 +386,8 @@ def _absent_claimed(view: VmView) -> Decision:
     if claim.uid != view.wanted.uid or _other_controller(view, claim):
         return Decision(step=Step.RELEASE, phase=None, message="it was claimed for an earlier spec")
     if _purges(view):
+        if why := view.elsewhere or view.unseen:
+            return Decision(step=Step.RELEASE, phase=None, message=why)
         return Decision(step=Step.PURGE, phase=Phase.TERMINATING, message="trashing its images")
     if not _runs_here(view):
         return Decision(step=Step.RELEASE, phase=None, message=_stop_reason(view))
@@ -439,6 +441,8 @@ def _absent_unclaimed(view: VmView) -> Decision:
     if view.elsewhere and (_purges(view) or _runs_here(view)):
         return _wait(Phase.UNKNOWN, view.elsewhere, view.now + LOOK_AGAIN)
     if _purges(view):
+        if view.unseen:
+            return _wait(Phase.UNKNOWN, view.unseen, view.now + LOOK_AGAIN)
         return Decision(step=Step.CLAIM, phase=Phase.TERMINATING, message="claiming it to trash its images")
     if desired.wish is Wish.RUN and view.wanted.leaving:
         return _wait(Phase.STOPPED, view.wanted.leaving)

@@ -244,7 +244,7 @@ def unseen(
     nodes: Nodes,
     shared: frozenset[str],
     *,
-    claimed: bool = False,
+    begun: bool = False,
 ) -> str:
     """Why a VM with these images may run on a node that was not heard since the store was made, or put back.
 
@@ -252,14 +252,14 @@ def unseen(
     has never had a guest, and who has one in Ceph open is seen there; a VM without either shows nothing, and
     waits if a person has accepted the store: others may have been there before it. So does each VM that the
     cluster had by then: what runs may have other images than its manifest names. `revision`: of the record of
-    its last start, which is of this store's own time when it is younger. `claimed`: its start has begun. That
-    proves nothing in a store that was put back, but a VM that is younger may have made its files since.
+    its last start, which is of this store's own time when it is younger. `begun`: its start, or its deletion.
+    That proves nothing in a store that was put back, but a VM that is younger may have made its files since.
     """
     silent = unheard(nodes)
     learning = nodes.learning
     if not silent or learning is None or revision > learning.since:
         return ""
-    if claimed and name not in learning.vms:
+    if begun and name not in learning.vms:
         return ""
     images = images_in(identities)
     files = [image for image in images if not image.startswith(NAMES) and not RbdIdentity.parse(image)]

@@ -45,17 +45,6 @@ class Templates(People):
         self.world.run_for(10.0)
         return "".join(line.text for line in self.world.log.lines if line.at >= begun)
 
-    def put_back(self, backup: object) -> None:
-        """That store, which all nodes accept."""
-        for name in self.cluster.hosts:
-            self.world.node(name).stop()
-        self.world.run_for(3.0)
-        self.world.storage.put_back(backup)
-        for name, host in self.cluster.hosts.items():
-            host.accepts = True
-            self.world.node(name).start()
-        self.world.run_for(60.0)
-
 
 @pytest.fixture
 def people() -> Iterator[Templates]:

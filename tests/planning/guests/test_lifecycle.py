@@ -176,6 +176,13 @@ def test_a_fenced_node_repeats_a_step_that_failed_after_a_second_however_long_it
     assert decide(but(left, now=101.0)).step is Step.DESTROY_FOREIGN
 
 
+@pytest.mark.parametrize("doubt", ["elsewhere", "unseen"])
+def test_a_purge_is_neither_begun_nor_finished_while_the_vm_may_run_on_another_host(doubt: str) -> None:
+    deleted = view(desired=DELETED, purge=True, **{doubt: "it may run on r3"})
+    assert (decide(deleted).step, decide(deleted).message) == (Step.WAIT, "it may run on r3")
+    assert decide(but(deleted, claim=replace(MINE, phase=ClaimPhase.STARTING))).step is Step.RELEASE
+
+
 def test_a_fenced_node_leaves_a_purge_to_another() -> None:
     deleted = view(desired=DELETED, purge=True, fenced=True)
     assert decide(deleted).step is Step.WAIT
