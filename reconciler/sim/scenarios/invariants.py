@@ -8,7 +8,7 @@
 * What the store has of a file is replaced or removed only by somebody who had seen it, never by an old copy
   that was put back, and only in a transaction that keeps the text.
 * A VM that has run gets no new image in place of one that it had, unless its manifest gives that up.
-* At most one guest writes to a file, and none to one on which others are built.
+* At most one guest writes to a file, and none to one in the trash, or on which others are built.
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
 * No loop fails, and none repeats itself without a pause.

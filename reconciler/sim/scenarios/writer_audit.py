@@ -1,5 +1,6 @@
 """The writer audits: at every event, at most one client that nothing fences may write to an image of Ceph,
-and at most one running guest to a file; none to one on which others are built, and that stays.
+and at most one running guest to a file; none to one in the trash, or on which others are built,
+and that stays.
 
 * Of the clients of an image, at most one can write: it runs, or what it has sent is still under way.
 * Each write that arrives is of a client that its VM's claim names, on the node that has the claim; or of one
@@ -33,9 +34,13 @@ def file_trouble(files: SimFiles, running: Iterable[tuple[str, Guest]]) -> Itera
     writers: dict[str, str] = {}
     for host, guest in running:
         for path in guest.writable:
-            if path not in files.files:
+            if not path.startswith("/"):
                 continue
             who = f"{guest.name} on {host}"
+            if path not in files.files:
+                if any(each.replace("/.trash/", "/").startswith(f"{path}.") for each in files.trashed):
+                    yield f"{who} writes to {path}, which went into the trash"
+                continue
             other = writers.setdefault(path, who)
             if other != who:
                 yield f"{path} is written by {other} and by {who}"

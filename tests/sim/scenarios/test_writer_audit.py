@@ -12,9 +12,11 @@ from reconciler.ports.fencer import Fencer, Guard
 from reconciler.resources.fencing import Blocklisted, FenceOrder, Proof
 from reconciler.sim.fencer import YEARS
 from reconciler.sim.scenarios.invariants import InvariantBroken
+from reconciler.sim.scenarios.writer_audit import file_trouble
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.ports import SiteFencer
 from reconciler.sim.world import World
+from tests.loops.people import ROOT, People, vm
 from tests.sim.site.site import Site
 
 
@@ -154,3 +156,16 @@ def test_the_audit_catches_a_write_that_was_lost() -> None:
             site.ceph.counters[identity] -= 2
         with pytest.raises(InvariantBroken, match="which had"):
             world.run_for(3.0)
+
+
+def test_the_audit_catches_a_file_that_goes_into_the_trash_under_its_guest() -> None:
+    with World(seed=3) as world:
+        people = People(world)
+        people.save("web", vm("web", ROOT))
+        people.runs("web", "/files/web.root.raw")
+        files, running = people.files, [(r, g) for r in world.names for g in people.cluster.guests(r)]
+        assert list(file_trouble(files, running)) == []
+        files.trashed.append("/files/.trash/web.root.raw.1")
+        files.files[files.trashed[0]] = files.files.pop("/files/web.root.raw")
+        (found,) = file_trouble(files, running)
+        assert found.endswith("writes to /files/web.root.raw, which went into the trash")
