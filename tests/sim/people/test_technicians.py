@@ -1,0 +1,33 @@
+"""What docs/nodes.md tells people to do brings a cluster back."""
+
+from __future__ import annotations
+
+import pytest
+
+from reconciler.sim.people.technicians import Technicians
+from reconciler.sim.site.ports import SiteFencer
+from reconciler.sim.world import Agenda, World
+from reconciler.testing.confirming import manual_fencer
+from tests.sim.site.site import NODES, Site
+
+pytestmark = pytest.mark.slow
+
+
+def test_of_two_new_machines_the_one_that_ceph_lets_in_passes_for_the_old_one() -> None:
+    with World(seed=3) as world:
+        site = Site(world, fencers=lambda ceph, ports: (SiteFencer(ceph, ports.name), manual_fencer(ports)))
+        for _ in range(2):
+            world.power_on()
+            world.run_for(30.0)
+            fenced = site.started().owner()
+            world.node(fenced).power_off()
+            assert site.failed_over_from(fenced)
+        assert fenced < site.owner(), "the first by name is the wrong one"
+        for name in (site.owner(), fenced):
+            world.node(name).power_off()
+            site.cluster.replace(name)
+            world.node(name).power_on()
+        world.run_for(30.0)
+        assert site.master() == ""
+        Technicians(site.cluster, seed=3).begin(Agenda(0.0), pace=1.0)
+        world.run_until(lambda: all(map(site.cluster.loops, NODES)), 120.0, "all are in")
