@@ -7,6 +7,7 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.disks.vm_disks import images_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.snapshots.gathering import Gathered, VmImage, gather
@@ -38,6 +39,7 @@ class SnapshotImages:
 
     def __init__(self, context: NodeContext) -> None:
         self._context = context
+        self._disks = DiskWork(context)
 
     def home(self, vm: str) -> str:
         """The node that alone can work on its images: it runs there, or one of them is only there. Empty: any
@@ -83,14 +85,15 @@ class SnapshotImages:
         found = await self._seen(images)
         return [key for info in found for key in (info.identity, info.linked) if key]
 
-    def require_off(self, vm: str, identities: Sequence[str]) -> None:
+    async def require_off(self, vm: str, identities: Sequence[str]) -> None:
         """Of a VM whose claim is empty, while these images are held: a guest that an older store does not
-        know may run on them. Raises ConflictError."""
+        know may run on them, also as another VM. Raises ConflictError, ImageInUse."""
         whereabouts = self._context.whereabouts
         if whereabouts is not None and (why := whereabouts.anywhere(vm, identities)):
             raise ConflictError(
                 f"virtualmachine '{vm}' may write to its disks: {why}", cure="try again later"
             )
+        await self._disks.refuse_written(identities)
 
     async def reverting(self, images: tuple[Kept, ...]) -> str:
         """The snapshot that one of them is to become again. Raises DiskError."""

@@ -71,7 +71,7 @@ class Actions:
         self._clients = clients
         self._keys = guest_keys
         self._requeue = requeue
-        self._purge_of = Purge(context)
+        self._purge_of = Purge(context, disks)
         self._clocks = GuestClocks(context)
         self._changes = Changes(context, disks, clients, guest_keys, requeue)
 

@@ -204,6 +204,7 @@ class Changes:
             raise ChangeRefused("until then the running guest has an empty CD drive of that name")
         if not there:
             await self._refuse_second(claim, need, shape)
+            await self._disks.refuse_written(need.keys, job.name)
         if claim.plugging is None or set(need.keys) - set(claim.disks):
             await self._hold(job, claim, disk, need)
             return

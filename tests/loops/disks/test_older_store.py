@@ -1,4 +1,4 @@
-"""A purge takes nothing on the word of an older store alone (SAFETY rules 23 and 24)."""
+"""No image is taken on the word of an older store alone (SAFETY rules 23 and 24)."""
 
 from __future__ import annotations
 
@@ -10,12 +10,14 @@ from reconciler.loops.manifests.apply import Manifests
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, SpecRecord, load
+from reconciler.sim.scenarios.verbs import ask_where_it_is
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, vm
 
 pytestmark = pytest.mark.slow
 
 FILE = "/files/web.root.raw"
+WEBS = "{name: root, pool: files, image: web.root}"
 SPEC = keys.spec(Kind.VIRTUAL_MACHINE, "web")
 
 
@@ -64,3 +66,42 @@ def test_a_purge_waits_for_a_host_that_is_not_heard_since_an_older_store(people:
     people.world.node(home).start()
     people.world.run_until(lambda: people.stored(SPEC) is None, 120.0, "it is gone")
     assert (people.files.trashed, people.disks("web")) == (["/files/.trash/web.root.raw.1"], ())
+
+
+def written_without_a_record(people: People) -> None:
+    """`later` runs on the disk of `web`, and neither the store nor a manifest knows of it."""
+    backup = people.world.storage.cluster.backup()
+    people.save("later", vm("later", WEBS))
+    people.runs("later", FILE)
+    for name in people.cluster.hosts:
+        people.world.node(name).stop()
+        people.cluster.save(name, "later.yaml", None)
+    people.put_back(backup)
+    assert people.stored(keys.spec(Kind.VIRTUAL_MACHINE, "later")) is None
+    assert people.disks("later") == (FILE,)
+
+
+def test_an_image_is_not_purged_under_a_guest_without_a_record(people: People) -> None:
+    written_without_a_record(people)
+    order_purge(people, "r1")
+    people.world.run_for(30.0)
+    assert people.files.trashed == []
+    people.says("web", "VM later writes to it on node")
+
+
+def test_an_image_is_not_rolled_back_under_a_guest_without_a_record(people: People) -> None:
+    ask_where_it_is(people.cluster, "r1", "web", "create", lambda at: at.snapshots.take("web", "s"))
+    people.world.run_for(10.0)
+    written_without_a_record(people)
+    ask_where_it_is(people.cluster, "r1", "web", "rollback", lambda at: at.snapshots.roll_back("web", "s"))
+    people.world.run_for(30.0)
+    assert people.world.log.said("rollback on r1: VM later writes to it on node")
+
+
+def test_an_image_is_not_plugged_into_another_guest_beside_one_without_a_record(people: People) -> None:
+    people.save("db", vm("db", ROOT))
+    people.runs("db", "/files/db.root.raw")
+    written_without_a_record(people)
+    people.save("db", vm("db", ROOT, WEBS.replace("name: root", "name: data")), wait=30.0)
+    assert people.disks("db") == ("/files/db.root.raw",)
+    people.says("db", "VM later writes to it on node")
