@@ -14,9 +14,9 @@ LEARNT = "learnt"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stray:
-    """A domain with vcl's mark that is on a node without a claim of that node. `uid`, `cluster_uid`, `node`:
-    as marked; `images`: the paths that it may write to; `since`: when the node first saw it so. `runs`: its
-    CPUs do; one that is arriving stands still."""
+    """A domain with vcl's mark that is on a node without a claim of that node, or with one that lacks some
+    of its files. `uid`, `cluster_uid`, `node`: as marked; `images`: the paths that it may write to; `since`:
+    when the node first saw it so. `runs`: its CPUs do; one that is arriving stands still."""
 
     name: str
     uid: str

@@ -8,18 +8,21 @@ a cluster at rest every domain has its claim.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from dataclasses import replace
 
 from reconciler.loops.disks.layers import record_layers
+from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.host.context import NodeContext
+from reconciler.loops.store.whereabouts import outdated
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.guests.whereabouts import asks
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.ports.controller import Adopter, Controller
 from reconciler.resources import keys
 from reconciler.resources.domains import DomainPhase, ExitReason, Observed, PauseReason
-from reconciler.resources.errors import ControllerUnavailable, StoreError, VclError
+from reconciler.resources.errors import ControllerUnavailable, DiskError, NotFound, StoreError
 from reconciler.resources.inventories import LEARNT, Departed, Inventory, Learning, Stray
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, EventType, dump
@@ -38,6 +41,7 @@ class Inventories:
 
     def __init__(self, context: NodeContext) -> None:
         self._context = context
+        self._disks = DiskWork(context)
         self._changed = asyncio.Event()
         self._doubt = context.past.doubt
 
@@ -159,38 +163,50 @@ class Inventories:
         )
 
     async def _strays(self, before: Inventory) -> tuple[Stray, ...]:
-        """Every domain of vcl's that this node has no claim of. Raises ControllerUnavailable."""
+        """Every domain of vcl's that this node has no claim of, or one of an older store that lacks some of
+        its files. Raises ControllerUnavailable."""
         context = self._context
         known = {(stray.name, stray.uid): stray for stray in before.strays}
         found: dict[str, Stray] = {}
         for _, controller in sorted(context.controllers.items()):
             for domain in await controller.lifecycle.inventory(timeout=context.deadlines.observe):
                 never_ran = domain.pause_reason is PauseReason.STARTING
-                ours = context.past.owns(domain, context.node, context.cluster_uid)
-                claim = context.views.claim(domain.name)
-                recorded = self._claimed_here(claim) and claim is not None and claim.uid == domain.uid
-                if ours and not recorded and not never_ran:
-                    same = known.get((domain.name, domain.uid))
+                if never_ran or not context.past.owns(domain, context.node, context.cluster_uid):
+                    continue
+                claim, same = context.views.claim(domain.name), known.get((domain.name, domain.uid))
+                if claim is None or not self._claimed_here(claim) or claim.uid != domain.uid:
                     found[domain.name] = await self._stray(controller, domain, same)
+                elif same is not None or outdated(context.views, domain.name):
+                    stray = await self._stray(controller, domain, same)
+                    if await self._lacks(claim, stray.images):
+                        found[domain.name] = stray
         return tuple(found[name] for name in sorted(found))
 
+    async def _lacks(self, claim: Claim, paths: tuple[str, ...]) -> bool:
+        """Whether one of these is a file of a pool that the claim may not hold."""
+        pools = [spec.directory for spec in self._context.pools.specs().values()]
+        within = tuple(f"{pool.path.rstrip('/')}/" for pool in pools if pool is not None)
+        try:
+            files = {await self._disks.identity_of(path) for path in paths if path.startswith(within)}
+        except DiskError as error:
+            log.info("inventory: whether the files of a guest are held is not known: %s", error)
+            return True
+        return not files <= set(claim.disks)
+
     async def _stray(self, controller: Controller, domain: Observed, before: Stray | None) -> Stray:
-        images = before.images if before is not None else ()
-        if not images and isinstance(controller.lifecycle, Adopter):
-            try:
+        seen = None
+        if isinstance(controller.lifecycle, Adopter):
+            with contextlib.suppress(NotFound):  # it has just ended
                 seen = await controller.lifecycle.stranger(
                     domain.name, timeout=self._context.deadlines.observe
                 )
-                images = seen.writable if seen is not None else ()
-            except VclError as error:
-                log.debug("the images of %s are not known: %s", domain.name, error)
         return Stray(
             name=domain.name,
             uid=domain.uid,
             cluster_uid=domain.cluster_uid,
             node=domain.node,
             clients=domain.clients,
-            images=images,
+            images=seen.writable if seen is not None else (),
             since=before.since if before is not None else self._context.clock.wall(),
             runs=domain.phase is DomainPhase.RUNNING,
         )

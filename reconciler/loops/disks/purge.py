@@ -16,6 +16,7 @@ from reconciler.loops.disks.past import look
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext
+from reconciler.loops.store.whereabouts import outdated
 from reconciler.planning.disks.preparing import name_key, pool_of, require_pool
 from reconciler.planning.disks.purging import Others, pools_naming, spared
 from reconciler.resources import keys
@@ -129,10 +130,8 @@ class Purge:
 
     async def _is_another(self, vm: str, info: ImageInfo, recorded: str) -> bool:
         """Whether the image may be a later VM's: a store that was put back has not heard of those."""
-        whereabouts = self._context.whereabouts
-        if whereabouts is None or not whereabouts.outdated(vm):
-            return False
-        return recorded not in await with_former(self._context, [info.identity])
+        context = self._context
+        return outdated(context.views, vm) and recorded not in await with_former(context, [info.identity])
 
     async def _has(self, pool: str, name: str, info: ImageInfo) -> bool:
         """Whether another pool may be the image's under another name; one that is away may."""

@@ -129,11 +129,6 @@ class Whereabouts:
         begun = bool((claim and claim.node) or (record and record.metadata.deletion_timestamp))
         return unseen(name, identities, revision, self.nodes_now(), self._shared(), begun=begun)
 
-    def outdated(self, name: str) -> bool:
-        """Whether the VM has not run since a person accepted the store: anything may have become of it."""
-        learning = self.nodes().learning or Learning()
-        return bool(learning.by) and self._views.cache.revision_of(keys.pin(name)) <= learning.since
-
     def anywhere(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM that no record gives to anybody may run all the same, on whatever node; empty when it is
         off for sure."""
@@ -159,6 +154,13 @@ class Whereabouts:
         said = views.record(key, Inventory)
         named = said.names if said is not None else frozenset[str]()
         return frozenset(named | {name for name in self._names(keys.CLAIMS) if asks(views.claim(name))})
+
+
+def outdated(views: Views, name: str) -> bool:
+    """Whether what the store says of the VM's last start is from before a person accepted the store: anything
+    may have become of it."""
+    learning = views.record(LEARNT, Learning) or Learning()
+    return bool(learning.by) and views.cache.revision_of(keys.pin(name)) <= learning.since
 
 
 def _began_since(fence: FenceRecord, session: Session | None) -> bool:

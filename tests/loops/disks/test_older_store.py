@@ -10,6 +10,7 @@ from reconciler.loops.manifests.apply import Manifests
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, SpecRecord, load
+from reconciler.sim.guests.guests import Faults
 from reconciler.sim.scenarios.verbs import ask_where_it_is
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, vm
@@ -18,6 +19,7 @@ pytestmark = pytest.mark.slow
 
 FILE = "/files/web.root.raw"
 WEBS = "{name: root, pool: files, image: web.root}"
+DB = "/files/db.root.raw"
 SPEC = keys.spec(Kind.VIRTUAL_MACHINE, "web")
 
 
@@ -100,8 +102,41 @@ def test_an_image_is_not_rolled_back_under_a_guest_without_a_record(people: Peop
 
 def test_an_image_is_not_plugged_into_another_guest_beside_one_without_a_record(people: People) -> None:
     people.save("db", vm("db", ROOT))
-    people.runs("db", "/files/db.root.raw")
+    people.runs("db", DB)
     written_without_a_record(people)
     people.save("db", vm("db", ROOT, WEBS.replace("name: root", "name: data")), wait=30.0)
-    assert people.disks("db") == ("/files/db.root.raw",)
+    assert people.disks("db") == (DB,)
     people.says("db", "VM later writes to it on node")
+
+
+@pytest.mark.parametrize("restarted", [False, True], ids=["plugged in", "got at a later start"])
+def test_a_file_that_a_guest_has_got_since_is_nobody_elses(people: People, restarted: bool) -> None:
+    """The older store has the guest, on its host, with a claim that lacks the file."""
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    backup = people.world.storage.cluster.backup()
+    if restarted:
+        people.save("db", vm("db", ROOT, runStrategy="Halted"), wait=10.0)
+    people.save("db", vm("db", ROOT, WEBS.replace("name: root", "name: data")))
+    people.runs("db", DB, FILE)
+    for name in people.cluster.hosts:
+        people.world.node(name).stop()
+        people.cluster.save(name, "db.yaml", None)
+        people.cluster.save(name, "web.yaml", vm("web", ROOT, runStrategy="Always").encode())
+    people.put_back(backup)
+    assert (people.disks("db"), people.disks("web")) == ((DB, FILE), ())
+    people.delete("db", purge=False)
+    people.runs("web", FILE)
+
+
+def test_a_host_has_not_said_what_runs_on_it_while_the_files_of_a_guest_are_unknown(people: People) -> None:
+    backup = people.world.storage.cluster.backup()
+    people.save("later", vm("later", WEBS))
+    people.runs("later", FILE)
+    for name, host in people.cluster.hosts.items():
+        people.world.node(name).stop()
+        people.cluster.save(name, "later.yaml", None)
+        people.cluster.save(name, "web.yaml", vm("web", ROOT, runStrategy="Always").encode())
+        host.faults = Faults(unavailable=("stranger",))
+    people.put_back(backup)
+    assert (people.disks("later"), people.disks("web")) == ((FILE,), ())
