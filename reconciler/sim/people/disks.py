@@ -146,8 +146,8 @@ class DiskPeople:
         self._save(node, _path(RENAMED[0]), self._small(name, **said))
 
     def _inherit(self, node: str) -> None:
-        """By either name of its pool, or by none."""
-        vm, pool = self._random.choice(HEIRS), self._random.choice((POOL_NAME, OTHER_NAME, ""))
+        """By either name of its pool, or by none; or a file, of which no storage tells who has it open."""
+        vm, pool = self._random.choice(HEIRS), self._random.choice((POOL_NAME, OTHER_NAME, "", FILES, FILES))
         said = self._random.choice(({}, {"replaces": f"{pool or POOL_NAME}/data"}))
         self._save(node, _path(vm), self._small(vm, pool=pool, image="data", **said))
 
