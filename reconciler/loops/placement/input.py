@@ -25,7 +25,7 @@ from reconciler.resources.errors import InvalidInput
 from reconciler.resources.infrastructure import NodeSpec
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord, MigrationSide
-from reconciler.resources.records import Claim, ClaimPhase, SchemaRecord, SpecRecord, VolumeRecord
+from reconciler.resources.records import Claim, ClaimPhase, SchemaRecord, Session, SpecRecord, VolumeRecord
 from reconciler.resources.status import NodeMasterStatus, NodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
@@ -233,5 +233,12 @@ def read_nodes(
         drained = views.record(keys.master_status(Kind.NODE, name), NodeMasterStatus)
         recalls = frozenset(drained.away) if asked.bring_back and drained is not None else frozenset[str]()
         leaving = bool(asked.drain) and not (away or asked.stops)
-        found.append(replace(view, leaving=leaving, recalls=recalls, parallel=parallel))
+        renamed = bool(away) and any(not absent(other) for other in _same_boot(views, name))
+        found.append(replace(view, leaving=leaving, renamed=renamed, recalls=recalls, parallel=parallel))
     return found
+
+
+def _same_boot(views: Views, node: str) -> list[str]:
+    """The other names under which a daemon began on that host, since it last booted."""
+    sessions, boot = views.records(keys.SESSIONS, Session), views.boot_id(node)
+    return [name for name, session in sessions.items() if boot and session.boot_id == boot and name != node]

@@ -7,7 +7,7 @@ is empty and its images are trashed if that was asked for. A VM on its way count
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from reconciler.planning.packing.plans import unfit
@@ -117,7 +117,7 @@ def plan_master(
     vms: Sequence[VmRecords], nodes: Sequence[NodeView], constraints: Sequence[NamedConstraint]
 ) -> MasterPlan:
     """The plan for this moment. Deterministic; VMs in order of name within each kind of write."""
-    finals, unbinds, demands = _sorted_out(vms)
+    finals, unbinds, demands = _sorted_out(vms, {node.name for node in nodes if node.renamed})
     judged = _to_judge(vms, nodes)
     misfits = unfit(nodes, demands, constraints, judged) if judged else {}
     demands = [replace(vm, node=None, leaves=False) if vm.name in misfits else vm for vm in demands]
@@ -153,8 +153,11 @@ def plan_master(
     )
 
 
-def _sorted_out(vms: Sequence[VmRecords]) -> tuple[list[Finalise], list[Unbind], list[VmDemand]]:
-    """What has ended, who needs no node any more, and what the others ask for."""
+def _sorted_out(
+    vms: Sequence[VmRecords], renamed: Collection[str]
+) -> tuple[list[Finalise], list[Unbind], list[VmDemand]]:
+    """What has ended, who needs no node any more, and what the others ask for. Nodes that are `renamed` are
+    not fenced, so nothing else takes from them what was to start there."""
     finals: list[Finalise] = []
     unbinds: list[Unbind] = []
     demands: list[VmDemand] = []
@@ -165,6 +168,9 @@ def _sorted_out(vms: Sequence[VmRecords]) -> tuple[list[Finalise], list[Unbind],
             continue
         if not _wants(records) and records.binding is not None and not _owned(records):
             unbinds.append(Unbind(vm=name, reason=records.desired.reason))
+            continue
+        if records.binding is not None and records.binding.node in renamed and not _owned(records):
+            unbinds.append(Unbind(vm=name, reason=f"the host of {records.binding.node} has another name"))
             continue
         demand = demanded(records)
         if demand is not None:

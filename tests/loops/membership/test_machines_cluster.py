@@ -16,7 +16,7 @@ from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError
 from reconciler.resources.fencing import ConfirmRecord, FenceRecord
 from reconciler.resources.membership import Member
-from reconciler.resources.records import Claim, Session, dump, load
+from reconciler.resources.records import Binding, Claim, Session, dump, load
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.people.technicians import confirm_down
@@ -338,6 +338,19 @@ def test_a_host_that_was_renamed_under_its_guest_is_not_down(site: Site) -> None
     site.until(lambda: site.is_in("r3"), "r3 is back")
     site.delete("web")
     site.until(lambda: site.running() == [], "web is looked after again: it is stopped")
+
+
+def test_a_vm_that_was_to_start_on_a_host_that_is_renamed_starts_all_the_same(site: Site) -> None:
+    site.delete("web")
+    site.until(lambda: not site.owner(), "r3 has no VM")
+    site.cluster.save("r1", "db.yaml", DB.replace(b"pool: local", b"pool: files"))
+    site.until(lambda: site.stored(keys.binding("db"), Binding), "db is to start on r3")
+    site.world.node("r3").kill()
+    site.cluster.save("r1", "db.yaml", DB_ANYWHERE.replace(b"pool: local", b"pool: files"))
+    site.cluster.rename("r3", "store1")
+    site.world.node("r3").start()
+    site.until(lambda: site.running("db"), "db runs")
+    assert site.said("vm db: unbound: the host of r3 has another name")
 
 
 def test_a_host_that_has_booted_under_another_name_may_keep_it_once_its_vms_are_let_go(site: Site) -> None:
