@@ -211,7 +211,7 @@ def assemble(
         return tuple(why for why in (frozen(), rejoin.barred) if why)
 
     osds = _osds(ports, views, membership, events)
-    manifests = _manifests(ports, views, writer, events)
+    manifests = _manifests(ports, views, writer, events, frozen)
     mastership = partial(run_master, ports, views, writer, events, membership, schema, osds, whereabouts)
     elector = Elector(
         ElectorContext(
@@ -416,7 +416,9 @@ def _node_context(
     )
 
 
-def _manifests(ports: NodePorts, views: Views, writer: Writer, events: EventRecorder) -> ManifestSync:
+def _manifests(
+    ports: NodePorts, views: Views, writer: Writer, events: EventRecorder, frozen: Callable[[], str]
+) -> ManifestSync:
     names = {
         Kind.STORAGE_POOL: frozenset(ports.pools),
         Kind.NODE: frozenset({ports.entry.host.node}),
@@ -436,6 +438,7 @@ def _manifests(ports: NodePorts, views: Views, writer: Writer, events: EventReco
             is_master=lambda: views.leads(ports.entry.host.node),
             event=events.record,
             accepted=bool(ports.past.doubt),
+            frozen=frozen,
         )
     )
 

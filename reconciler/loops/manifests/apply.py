@@ -13,7 +13,7 @@ from typing import assert_never
 
 from reconciler.loops.manifests.history import InputsFor, PastManifests
 from reconciler.loops.manifests.reader import digest
-from reconciler.loops.manifests.sync import ManifestSync
+from reconciler.loops.manifests.sync import SCAN_SECONDS, ManifestSync
 from reconciler.planning.manifests.admission import FINALISED_KINDS
 from reconciler.planning.manifests.editing import cut_document
 from reconciler.planning.manifests.parsed import with_problems
@@ -192,9 +192,11 @@ class Manifests:
 
     async def read(self, path: str) -> bytes:
         """See the port: the bytes as they are in the directory now."""
+        ports = self._sync.ports
         async with self._sync.lock:
-            view = await self._sync.look()
-        for file in view.files:
+            # A look brings in what the store has, and removes what it has not.
+            seen = await (ports.directory.scan(timeout=SCAN_SECONDS) if ports.frozen() else self._sync.look())
+        for file in seen.files:
             if file.path == path and file.data is not None:
                 return file.data
         raise NotFound(f"there is no manifest file {path!r}")

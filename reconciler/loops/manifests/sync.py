@@ -66,7 +66,8 @@ class SyncPorts:
     """What the loop works with. `builtin`: what exists without a manifest, for checks of references.
 
     `is_master`: whether this node writes the objects' manifest status now; one node does, since all would
-    write the same. `event` tells of what concerns this `node` alone.
+    write the same. `event` tells of what concerns this `node` alone. `frozen`: why the store is not to be
+    trusted, or nothing.
     """
 
     directory: ManifestDirectory
@@ -81,6 +82,7 @@ class SyncPorts:
     is_master: Callable[[], bool] = lambda: True
     event: RecordEvent = no_event
     accepted: bool = False
+    frozen: Callable[[], str] = str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -209,6 +211,8 @@ class ManifestSync:
 
     async def _begin(self) -> None:
         """ManifestDirectoryError when the store cannot be worked with."""
+        if why := self.ports.frozen():
+            raise ManifestDirectoryError(why)
         if self.ports.views.cache.get(keys.SCHEMA) is None:
             raise ManifestDirectoryError("the store is not ready yet")
         await self._memory.begin()

@@ -94,8 +94,12 @@ def ask_of_node(cluster: SimCluster, on: str, verb: NodeVerb, node: str, *, brin
 
 
 def _call(cluster: SimCluster, on: str, words: str, call: Callable[[], Awaitable[object]]) -> None:
-    """On that host, in the background; the log has the words, and what they came to if they failed."""
-    world = cluster.world
+    """On that host, in the background; the log has the words, and what they came to if they failed. The API
+    of a frozen node refuses it."""
+    world, loops = cluster.world, cluster.loops(on)
+    if loops is not None and loops.frozen():
+        world.say(f"{words} on {on}: {loops.frozen()}")
+        return
 
     async def run(_: NodePorts) -> None:
         try:
