@@ -4,7 +4,7 @@ at before anything is made (planning/disks/questions.py). Only reads."""
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import NVRAM, pool_of
@@ -27,7 +27,7 @@ async def past_of(
     default = context.views.cluster_spec().default_pool
     pool, image = pool_of(disk, default), disk.image_name(record.metadata.name)
     volume = context.views.record(keys.volume(pool, image), VolumeRecord)
-    if place is not None and place.left and (instead := tuple(_under_other_names(context, record, disk))):
+    if place is not None and place.left and (instead := await _under_other_names(context, record, disk)):
         # The VM has run without it, and on those: the name alone does not say which one is meant.
         return Past(volume=volume, others=instead)
     past = Past(place=place, volume=volume)
@@ -44,7 +44,7 @@ async def past_of(
     vm = context.views.vm(record.metadata.name)
     if disk.name == NVRAM and vm is not None and any(each.replaces for each in vm.disks):
         return Past(volume=None if volume is not None and volume.trashed else volume)  # answered with that
-    others = [*_under_other_names(context, record, disk), *await _in_other_pools(context, pool, image)]
+    others = [*await _under_other_names(context, record, disk), *await _in_other_pools(context, pool, image)]
     if volume is None or not volume.trashed:
         others += _purged(context, image)
     return Past(volume=volume, others=tuple(dict.fromkeys(others)))
@@ -58,36 +58,48 @@ async def look(context: NodeContext, pool: str, image: str) -> ImageInfo | None:
     return await backend.inspect(image, timeout=context.deadlines.disk)
 
 
-def _under_other_names(context: NodeContext, record: SpecRecord, disk: Disk) -> Iterable[Old]:
+async def _under_other_names(context: NodeContext, record: SpecRecord, disk: Disk) -> tuple[Old, ...]:
     """What may be the disk: those that the VM had until its manifest changed, and those of the VM that its
     file defined before. UEFI variables have one name only, and no line in which a question could be answered.
     """
     if disk.name == NVRAM:
-        return
+        return ()
     views, name = context.views, record.metadata.name
     vm = views.vm(name)
     default = views.cluster_spec().default_pool
     named = (
         {(pool_of(each, default), each.image_name(name)) for each in vm.disks} if vm is not None else set()
     )
-    for place in _recorded(context, name, record.metadata.uid):
-        if (place.pool, place.image) not in named and not place.left:
-            yield Old(whose=f"its disk '{place.disk}' until now", pool=place.pool, image=place.image)
+    found = [
+        Old(whose=f"its disk '{place.disk}' until now", pool=place.pool, image=place.image)
+        for place in await _recorded(context, name, record.metadata.uid, named)
+        if not place.left
+    ]
     before = record.instead
     there = views.spec_record(Kind.VIRTUAL_MACHINE, before.name) if before is not None else None
-    if before is None or (there is not None and record.metadata.uid in there.others):
-        return
-    for place in _recorded(context, before.name, before.uid):
-        if (place.pool, place.image) not in named:
+    if before is not None and (there is None or record.metadata.uid not in there.others):
+        for place in await _recorded(context, before.name, before.uid, named):
             whose = f"disk '{place.disk}' of VM '{before.name}', whose manifest went when this one came"
-            yield Old(whose=whose, pool=place.pool, image=place.image)
+            found.append(Old(whose=whose, pool=place.pool, image=place.image))
+    return tuple(found)
 
 
-def _recorded(context: NodeContext, vm: str, uid: str) -> list[DiskPlace]:
-    """Those that were made, by name; no CDs and no UEFI variables."""
+async def _recorded(context: NodeContext, vm: str, uid: str, named: Set[tuple[str, str]]) -> list[DiskPlace]:
+    """Those that were made and are not `named`, by name; no CDs and no UEFI variables."""
     places = context.views.places(vm, uid) or {}
     data = (place for disk, place in sorted(places.items()) if disk != NVRAM and place.iso is None)
-    return [place for place in data if place.identity]
+    others = (place for place in data if (place.pool, place.image) not in named)
+    return [place for place in others if place.identity or await _is_there(context, place)]
+
+
+async def _is_there(context: NodeContext, place: DiskPlace) -> bool:
+    """Whether an image was finished whose record says that it is being made. Of a pool that is away nothing
+    is asked: that may be why the disk is to be elsewhere."""
+    try:
+        return await look(context, place.pool, place.image) is not None
+    except DiskError as error:
+        log.info("whether %s was made is not known: %s", place.where, error.message)
+        return False
 
 
 def _purged(context: NodeContext, image: str) -> Iterable[Old]:

@@ -36,7 +36,7 @@ class DiskAudit:
             if not put.key.startswith(keys.PLACES):
                 continue
             place = load(DiskPlace, put.value)
-            if not place.identity:  # it is about to be made
+            if not place.identity and not place.left:  # it is about to be made
                 self._judge(keys.owner_of(put.key), place, first=put.key not in self._disks)
             self._disks.add(put.key)
 

@@ -51,6 +51,23 @@ def test_a_disk_under_another_name_is_asked_about_and_kept(people: People) -> No
     assert sorted(people.files.files) == ["/files/web.root.raw"]
 
 
+def test_a_disk_that_is_renamed_just_after_it_was_moved_is_asked_about(people: People) -> None:
+    """Its new image is there, and the VM has not got as far as to record that."""
+    people.save("new", pool("new", "/new"))
+    people.save("web", vm("web", ROOT))
+    people.runs("web", "/files/web.root.raw")
+    people.save("web", vm("web", ROOT, runStrategy="Halted"), wait=10.0)
+    source = "replaces: files/web.root, source: {clone: {pool: files, image: web.root}}"
+    people.save("web", vm("web", f"{{name: root, pool: new, {source}}}"), wait=0.0)
+    people.world.run_until(lambda: "/new/web.root.raw" in people.files.files, 30.0, "it is copied")
+    for name in people.cluster.hosts:
+        people.world.node(name).kill()
+    people.save("web", vm("web", "{name: system, size: 1Gi, pool: new}"))
+    for name in people.cluster.hosts:
+        people.world.node(name).start()
+    people.says("web", "disk 'system'", "new/web.root (its disk 'root' until now)")
+
+
 def test_a_guest_keeps_for_a_while_the_disk_that_half_a_file_has_lost(people: People) -> None:
     whole = vm("web", ROOT, DATA).replace(f"[{ROOT}, {DATA}]", f"\n    - {ROOT}\n    - {DATA}")
     both = ("/files/web.root.raw", "/files/data.raw")
