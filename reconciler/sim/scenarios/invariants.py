@@ -331,7 +331,8 @@ class Ancestry:
             self.history.setdefault(path, []).append(texts.get(path))
 
     def returned(self, texts: Mapping[str, bytes]) -> None:
-        """Git lays these back, which it has kept since before the older store."""
+        """These count by their times: git lays them back, and has kept them since before the older store; or
+        the store is accepted once more on a host that has them."""
         self._older_store.update(texts.items())
 
     def keeps(self, txn: Txn, path: str) -> bool:
