@@ -90,6 +90,7 @@ class Backups:
         back = {path: there[path] for path, data in passing.items() if files.get(path) == data}
         # What somebody has saved meanwhile and removed again is written over.
         self._files.put_back(node, {path: back[path] for path in back if path not in files}, {})
+        self._files.follows(back, files)
         if self._files.stores != stores:
             self._files.returned(back)
         self._lay(node, back)

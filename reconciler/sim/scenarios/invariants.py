@@ -330,6 +330,11 @@ class Ancestry:
         for path in {*self.history, *texts}:
             self.history.setdefault(path, []).append(texts.get(path))
 
+    def follows(self, texts: Mapping[str, bytes], there: Mapping[str, bytes]) -> None:
+        """Git writes these over what is there, which may have become the store's text meanwhile."""
+        for path in texts.keys() & there.keys():
+            self._parents.setdefault((path, texts[path]), set()).add(there[path])
+
     def returned(self, texts: Mapping[str, bytes]) -> None:
         """These count by their times: git lays them back, and has kept them since before the older store; or
         the store is accepted once more on a host that has them."""
