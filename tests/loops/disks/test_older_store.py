@@ -13,7 +13,7 @@ from reconciler.resources.records import Claim, SpecRecord, load
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.scenarios.verbs import ask_where_it_is
 from reconciler.sim.world import World
-from tests.loops.people import ROOT, People, vm
+from tests.loops.people import ROOT, People, pool, vm
 
 pytestmark = pytest.mark.slow
 
@@ -140,3 +140,19 @@ def test_a_host_has_not_said_what_runs_on_it_while_the_files_of_a_guest_are_unkn
         host.faults = Faults(unavailable=("stranger",))
     people.put_back(backup)
     assert (people.disks("later"), people.disks("web")) == ((FILE,), ())
+
+
+def test_a_guest_is_taken_over_though_the_older_store_has_its_disk_elsewhere(people: People) -> None:
+    """Which image is meant is asked before its next start."""
+    people.save("new", pool("new", "/new"))
+    backup = people.world.storage.cluster.backup()
+    people.save("web", vm("web", "{name: root, size: 1Gi, pool: new, replaces: files/web.root}"))
+    people.runs("web", "/new/web.root.raw")
+    for name in people.cluster.hosts:
+        people.world.node(name).stop()
+        people.cluster.save(name, "web.yaml", vm("web", "{name: system, size: 1Gi, pool: new}").encode())
+    people.files.files.pop(FILE)
+    people.put_back(backup)
+    assert load(Claim, people.stored(keys.claim("web"))).node
+    people.delete("web", purge=False)
+    assert people.disks("web") == ()
