@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine
 from random import Random
 from typing import Any
 
-from reconciler.planning.fencing.confirming import REFUSES, Word
+from reconciler.planning.fencing.confirming import Word
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
@@ -125,7 +125,7 @@ class Technicians:
                 await saying(ports)
             except VclError as error:
                 world.say(f"{host} is not said to be down: {error.message}")
-                if REFUSES in error.message and self._waits(host):
+                if "shows signs of life" in error.message and self._waits(host):
                     world.node(host).power_off()  # the new machine, as the error's cure says
                 if not any(words in error.message for words in NOT_NEEDED):
                     return
@@ -196,7 +196,10 @@ class Technicians:
             return False
         value = stored(self._cluster, keys.member(host))
         asks = value is not None and load(Member, value).applicant is not None
-        return asks or self._cluster.hosts[host].last_run is None
+        machine, session = self._cluster.hosts[host], stored(self._cluster, keys.session(host))
+        # One that came in since an older store was saved cannot ask while Ceph shuts it out.
+        other = session is not None and load(Session, session).machine_id != machine.machine_id
+        return asks or machine.last_run is None or (other and self._barred(host))
 
 
 def _saying(
