@@ -18,6 +18,7 @@ from reconciler.loops.store.writer import conflicts
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, ImageInUse
 from reconciler.resources.images import ImageInfo
+from reconciler.resources.kinds import Kind
 from reconciler.resources.places import BaseRecord, Built, DiskPlace
 from reconciler.resources.records import SpecRecord, VolumeRecord, dump
 from reconciler.resources.virtualmachine import VirtualMachineSpec
@@ -65,7 +66,7 @@ class DiskRecords:
             created=context.clock.wall(),
             iso=placing.iso,
         )
-        compares, puts = {key: cache.revision_of(key)}, {key: dump(place)}
+        compares, puts = {key: cache.revision_of(key), **self._as_asked(placing.record)}, {key: dump(place)}
         if placing.parent:
             base = keys.base(placing.parent)
             names = await with_former(context, [placing.parent])
@@ -82,6 +83,16 @@ class DiskRecords:
             )
         if lost:
             raise ConflictError(f"the records of disk '{placing.disk}' changed: {', '.join(lost)}")
+
+    def _as_asked(self, record: SpecRecord) -> dict[str, int]:
+        """What to compare, so that its disks are still as the record has them: an answer can be taken back.
+        Raises ConflictError."""
+        views, name = self._context.views, record.metadata.name
+        now, key = views.spec_record(Kind.VIRTUAL_MACHINE, name), keys.spec(Kind.VIRTUAL_MACHINE, name)
+        later = now if now is not None and now.metadata.generation > record.metadata.generation else record
+        if later.spec.get("disks") != record.spec.get("disks"):
+            raise ConflictError(f"the disks of {name} changed while they were made")
+        return {key: views.cache.revision_of(key)}
 
     def _others(self, identity: str, built: Built) -> tuple[Built, ...]:
         known = self._context.views.record(keys.base(identity), BaseRecord)

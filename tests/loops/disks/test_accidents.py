@@ -10,7 +10,7 @@ import pytest
 
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
-from reconciler.resources.transactions import Txn
+from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, default_pool, pool, vm
 
@@ -319,3 +319,17 @@ def test_hosts_that_were_installed_from_one_disk_image_do_not_block_one_another(
         people.save(name, vm(name, ROOT))
     for name in ("web", "db", "mail"):
         people.runs(name, f"/local/{name}.root.raw")
+
+
+def test_no_image_is_made_on_an_answer_that_was_taken_back_meanwhile(people: People) -> None:
+    people.save("old", vm("old", DATA))
+    people.runs("old", "/files/data.raw")
+    people.delete("old")
+    people.save("next", vm("next", DATA.replace("}", ", replaces: files/data}")), wait=0.0)
+    people.world.run_until(lambda: people.stored(keys.claim("next")), 10.0, "it is claimed")
+    key = keys.spec(Kind.VIRTUAL_MACHINE, "next")
+    without = people.stored(key).replace(b'"replaces":"files/data",', b"")
+    without = without.replace(b'"generation":1', b'"generation":2')
+    people.world.storage.cluster.apply(Txn(id="edit", puts=(Put(key=key, value=without),)))
+    people.says("next", "files/data went into the trash with VM 'old'")
+    assert "/files/data.raw" not in people.files.files
