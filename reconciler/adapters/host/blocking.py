@@ -35,7 +35,8 @@ class Workers:
         stop = threading.Event()
         future = asyncio.get_running_loop().run_in_executor(self._pool, work, stop)
         try:
-            return await asyncio.shield(future)
+            await asyncio.wait({future})  # not `shield`, which logs a late error from Python 3.14 on
+            return future.result()
         except asyncio.CancelledError:
             stop.set()
             while not future.done():
