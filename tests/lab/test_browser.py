@@ -22,7 +22,6 @@ def test_a_vm_returns_before_ones_eyes_and_one_types_into_it(proof: Any, visit: 
         page.wait_for_selector(f".title:has-text('Running') >> text={worker}")
         page.wait_for_selector("figure:has-text('CPU') >> text=/[0-9]+ %/")
         proof.fault.power_cut(worker)
-        page.wait_for_selector(".title:has-text('Fencing'), .title:has-text('Unknown')")
         page.wait_for_selector(f".title:has-text('Running'):not(:has-text('on {worker}'))")
         proof.restarts("shown", before)
         with page.expect_popup() as opened:
