@@ -182,7 +182,7 @@ def proof(formed: Any) -> Iterator[Any]:
 def patient(proof: Any) -> Iterator[Any]:
     """`proof` in which nobody is fenced, however slow the machine is."""
     proof.retime({**watched.TIMERS, "leaseSilent": watched.PATIENCE})
-    proof.settle()
+    proof.settle_by_rank()
     yield proof
     proof.retime(watched.TIMERS)
 

@@ -27,7 +27,7 @@ def go_down(proof: Any, node: str, policy: str) -> None:
 def is_away(proof: Any, node: str, policy: str) -> None:
     """For long enough: it is known why, and it is not fenced."""
     time.sleep(AWAY)
-    (other,) = (each for each in proof.others(node) if each != proof.master(*proof.others(node)))
+    (other,) = proof.others(node, proof.master(*proof.others(node)))
     status = proof.nodes[other].ask("get", "node", node)["status"]
     assert status["message"] == f"its daemon was stopped, as its host goes down ({policy})"
     assert "fencing" not in status

@@ -30,7 +30,7 @@ def lab(hyperconverged: Any) -> Any:
 
 
 def well(lab: Any) -> bool:
-    return bool(lab.master() == "r1" and lab.settled())
+    return bool(lab.agreed() == "r1" and lab.settled())
 
 
 @pytest.mark.parametrize(("victim", "speaker"), [("r3", "r1"), ("r1", "r2")], ids=["worker", "master"])
@@ -41,7 +41,7 @@ def test_a_host_takes_its_osd_and_monitor_along_and_returns_with_them(
     rest = lab.others(victim)
     lab.fault.power_cut(victim)
     told = lab.until(lambda: f"osd.{osd} down (" in log.read_text(), "Ceph is told")
-    mastered = lab.until(lambda: all(lab.master(name) in ("r1", "r2") for name in rest), "one is master")
+    mastered = lab.until(lambda: all(lab.agreed(name) in ("r1", "r2") for name in rest), "one is master")
     print(f"{victim}: Ceph was told after {told:.1f} s, somebody is master after {told + mastered:.1f} s")
     lab.until(lambda: osd not in up(lab), "its OSD is down")
     lab.fault.power_on(victim)

@@ -100,7 +100,7 @@ def test_a_node_that_is_cut_from_the_mesh_only_keeps_its_guest_which_starts_nowh
         untouched.until(
             lambda cut=cut, rest=rest: (
                 {untouched.nodes[name].standing(cut) for name in rest} == {"Degraded"}
-                and untouched.master(*rest) in rest
+                and untouched.agreed(*rest) in rest
             ),
             f"{cut} is known to live, and one of the others is master",
         )
@@ -120,7 +120,7 @@ def test_a_stall_of_ceph_with_a_flap_of_the_mesh_in_it_costs_only_time(untouched
     untouched.fault.mend("r2")
     time.sleep(max(0.0, 30 - (time.monotonic() - began)))
     untouched.lab.storage.thaw()
-    untouched.until(lambda: untouched.master() != "", "there is a master again")
+    untouched.until(untouched.agreed, "there is a master again")
     quiet(untouched, LONGER_THAN_SILENCE)
     untouched.count(*VMS)
 

@@ -90,7 +90,7 @@ def test_a_master_that_was_frozen_before_a_step_does_not_take_it_once_another_ha
     stop_at(proof, "")
     assert proof.fenced() == ([] if step in BEFORE_THE_ENTRY else [victim])
     proof.fault.power_on(victim)
-    proof.until(lambda: proof.master(*rest) in rest, "another one is master")
+    proof.until(lambda: proof.agreed(*rest) in rest, "another one is master")
     proof.until(lambda: proof.last(vm).number > before.number, f"{vm} runs again")
     proof.until(lambda: proof.fenced() == [], f"{victim} is let in")
     proof.fault.thaw(master, "vcld")

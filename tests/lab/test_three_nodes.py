@@ -53,7 +53,7 @@ def shown(lab: Any, name: str) -> list[tuple[str, str, str]]:
 
 
 def test_the_best_rank_is_the_only_master_of_three_ready_nodes(lab: Any) -> None:
-    lab.until(lambda: lab.master() == "r1", "r1 is master")
+    lab.until(lambda: lab.agreed() == "r1", "r1 is master")
     assert len({node.epoch() for node in lab.nodes.values()}) == 1
     wanted = [["r1", "Ready", "master"], ["r2", "Ready", "<none>"], ["r3", "Ready", "<none>"]]
     for node in lab.nodes.values():
@@ -92,7 +92,7 @@ def test_a_file_saved_on_one_node_is_on_all_and_runs_on_one(lab: Any) -> None:
 
 
 def test_a_power_cut_of_the_master_makes_the_next_rank_master_until_it_is_back(lab: Any) -> None:
-    lab.until(lambda: lab.master() == "r1", "r1 is master")
+    lab.until(lambda: lab.agreed() == "r1", "r1 is master")
     epoch = lab.nodes["r2"].epoch()
     lab.fault.power_cut("r1")
     took = lab.replaced("r1")
@@ -105,7 +105,7 @@ def test_a_power_cut_of_the_master_makes_the_next_rank_master_until_it_is_back(l
 
     lab.fault.power_on("r1")
     lab.until(lambda: lab.everywhere("later.yaml", text), "r1 has what it missed")
-    lab.until(lambda: lab.master() == "r1", "r1 is master again")
+    lab.until(lambda: lab.agreed() == "r1", "r1 is master again")
     remove(lab, "r1", "later")
 
 

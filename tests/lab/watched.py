@@ -53,13 +53,21 @@ class Watched:
         memory."""
         if self.settle() != "r1":
             self.restart(*self.others("r1"))
-            self.until(lambda: self.settled() and self.master() == "r1", "r1 is master again")
+            self.until(lambda: self.settled() and self.agreed() == "r1", "r1 is master again")
 
     def settled(self) -> bool:
         ready = all(node.standings() == dict.fromkeys(self.nodes, "Ready") for node in self.nodes.values())
-        return ready and bool(self.master()) and not self.fenced()
+        return ready and bool(self.agreed()) and not self.fenced()
 
     def master(self, *names: str) -> str:
+        """`agreed`, as soon as they are: they are not while one hands over, or is too slow to answer."""
+        said = [""]
+        self.until(
+            lambda: said.append(self.agreed(*names)) or said[-1], "they are of one mind about the master"
+        )
+        return said[-1]
+
+    def agreed(self, *names: str) -> str:
         """Whom these nodes (none named: all) take for master; empty unless they are of one mind."""
         said = {self.nodes[name].master() for name in names or self.nodes}
         return said.pop() if len(said) == 1 else ""
@@ -77,7 +85,7 @@ class Watched:
     def replaced(self, old: str) -> float:
         """Seconds until the other nodes have agreed on one of them as master."""
         rest = self.others(old)
-        return self.until(lambda: self.master(*rest) in rest, f"{old} is replaced as master")
+        return self.until(lambda: self.agreed(*rest) in rest, f"{old} is replaced as master")
 
     def others(self, *names: str) -> list[str]:
         return [name for name in self.nodes if name not in names]
@@ -105,7 +113,7 @@ class Watched:
         return [name for name, node in self.nodes.items() if f"{node.host.address.ip}:0/0" in entries]
 
     def retime(self, timers: Mapping[str, float]) -> None:
-        """Have every vcld that has others restarted with these timers."""
+        """Have every vcld that has others restarted with these timers; any of them may be master then."""
         changed = []
         for node in self.nodes.values():
             path = node.host.files / "etc/vcl/vcld.yaml"
