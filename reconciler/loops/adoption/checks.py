@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
+from reconciler.loops.disks.identities import identity_of
 from reconciler.loops.disks.preparing import DiskWork, Look
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.guests.adopting import Names, Standing, compare_images, refuse_name, refuse_stopped
@@ -131,7 +132,7 @@ class AdoptionChecks:
                 f"{', '.join(look.prepared.missing)}",
                 cure="correct the disks in the manifest, and leave `size` out",
             )
-        live = {await self._disks.identity_of(path): path for path in found.writable}
+        live = {await identity_of(self._context, path): path for path in found.writable}
         compare_images(live, look.prepared.identities)
         observed = await self._observe(draft)
         return Running(look=look, observed=observed, clients=await self._own_clients(draft, look, observed))

@@ -12,8 +12,8 @@ import contextlib
 import logging
 from dataclasses import replace
 
+from reconciler.loops.disks.identities import files_of_pools
 from reconciler.loops.disks.layers import record_layers
-from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.whereabouts import outdated
 from reconciler.loops.store.writer import conflicts
@@ -41,7 +41,6 @@ class Inventories:
 
     def __init__(self, context: NodeContext) -> None:
         self._context = context
-        self._disks = DiskWork(context)
         self._changed = asyncio.Event()
         self._doubt = context.past.doubt
 
@@ -184,10 +183,8 @@ class Inventories:
 
     async def _lacks(self, claim: Claim, paths: tuple[str, ...]) -> bool:
         """Whether one of these is a file of a pool that the claim may not hold."""
-        pools = [spec.directory for spec in self._context.pools.specs().values()]
-        within = tuple(f"{pool.path.rstrip('/')}/" for pool in pools if pool is not None)
         try:
-            files = {await self._disks.identity_of(path) for path in paths if path.startswith(within)}
+            files = await files_of_pools(self._context, paths)
         except DiskError as error:
             log.info("inventory: whether the files of a guest are held is not known: %s", error)
             return True

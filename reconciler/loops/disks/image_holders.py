@@ -1,13 +1,14 @@
-"""Who has images by the store, and what is built on them: for the words of a refusal, not for decisions."""
+"""Who has images by the store, and what is built on them: refusals, and their words."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
+from reconciler.loops.disks.identities import files_of_pools, identity_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.purging import clones_of
 from reconciler.resources import keys
-from reconciler.resources.errors import HasClones
+from reconciler.resources.errors import HasClones, ImageInUse
 from reconciler.resources.places import BaseRecord
 from reconciler.resources.records import DiskClaim, load
 
@@ -37,3 +38,25 @@ def refuse_built_on(context: NodeContext, lost: Iterable[str]) -> None:
         f"it would write to an image on which {told} {'is' if one else 'are'} built",
         cure="use a copy (`source: {clone: {image: ...}}`), or delete the clones, from the trash too",
     )
+
+
+async def refuse_written(context: NodeContext, identities: Collection[str], vm: str = "") -> None:
+    """Raises ImageInUse when a guest that runs without a record, of another VM than `vm`, writes to one of
+    these images. Ceph shows who does; of files only the guest's node can say it, until it holds them."""
+    if context.whereabouts is None or not identities:
+        return
+    nodes = context.whereabouts.nodes()
+    for node in sorted(nodes.inventories.keys() & nodes.members - nodes.down):
+        for stray in nodes.inventories[node].strays:
+            if stray.name != vm and await _files(context, stray.images, node) & {*identities}:
+                raise ImageInUse(
+                    f"VM {stray.name} writes to it on node {node}, as that node says, without a record",
+                    cure=f"it is taken over soon; else end it there: `virsh shutdown {stray.name}`",
+                )
+
+
+async def _files(context: NodeContext, paths: Iterable[str], node: str) -> set[str]:
+    """The identities of a node's files, as far as this one sees them too."""
+    if node != context.node:
+        return await files_of_pools(context, paths, shared=True)
+    return {await identity_of(context, path) for path in paths if path.startswith("/")}

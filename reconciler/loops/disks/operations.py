@@ -10,7 +10,7 @@ import logging
 from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager
 
-from reconciler.loops.disks.former import with_former
+from reconciler.loops.disks.identities import with_former
 from reconciler.loops.disks.image_holders import refuse_built_on
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.writer import conflicts

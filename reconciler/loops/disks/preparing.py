@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from reconciler.loops.disks.former import with_former
+from reconciler.loops.disks.identities import identity_of, with_former
+from reconciler.loops.disks.image_holders import refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.past import past_of
 from reconciler.loops.disks.quiet import Quiet
@@ -37,7 +38,7 @@ from reconciler.ports.snapshots import SnapshotPool
 from reconciler.resources import keys
 from reconciler.resources.devices import device_key
 from reconciler.resources.domains import AttachedDisk, Definition, StartRequest
-from reconciler.resources.errors import AlreadyExists, ImageInUse, ImageInvalid, ImageMissing
+from reconciler.resources.errors import AlreadyExists, ImageMissing
 from reconciler.resources.images import CloneOf, Holder, ImageInfo, RbdIdentity, RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
@@ -207,7 +208,7 @@ class DiskWork:
         """What a claim holds for a disk that is attached at this path. Raises DiskError."""
         found = set(self._names_of(record, disk))
         if path:
-            found.add(await self.identity_of(path))
+            found.add(await identity_of(self._context, path))
         return frozenset(found)
 
     async def holders(self, record: SpecRecord, vm: VirtualMachineSpec) -> tuple[str, ...]:
@@ -225,39 +226,6 @@ class DiskWork:
             held = await self._backend(pool).holders(image, timeout=self._context.deadlines.disk)
             found += [(image, holder) for holder in held]
         return tuple(found)
-
-    async def identity_of(self, path: str) -> str:
-        """The key of the image behind a path, as a claim holds it. Raises DiskError."""
-        if not path.startswith("/"):
-            return await self._network_key(path)
-        pools = self._context.pools.all()
-        try:
-            return await pools[min(pools)].identify(path, timeout=self._context.deadlines.disk)
-        except (ImageMissing, ValueError):
-            return name_key(f"node-{self._context.node}", path.strip("/").replace("/", "|"))
-
-    async def refuse_written(self, identities: Collection[str], vm: str = "") -> None:
-        """Raises ImageInUse when a guest that runs without a record, of another VM than `vm`, writes to one
-        of these images. Ceph shows who does; of files only the guest's node can say it, until it holds them.
-        """
-        context = self._context
-        if context.whereabouts is None or not identities:
-            return
-        nodes = context.whereabouts.nodes()
-        for node in sorted(nodes.inventories.keys() & nodes.members - nodes.down):
-            for stray in nodes.inventories[node].strays:
-                if stray.name != vm and await self._files(stray.images, node) & {*identities}:
-                    raise ImageInUse(
-                        f"VM {stray.name} writes to it on node {node}, as that node says, without a record",
-                        cure=f"it is taken over soon; else end it there: `virsh shutdown {stray.name}`",
-                    )
-
-    async def _files(self, paths: Iterable[str], node: str) -> set[str]:
-        """The identities of another node's files, as far as this one sees them too."""
-        pools = [spec.directory for spec in self._context.pools.specs().values()]
-        shared = tuple(f"{pool.path.rstrip('/')}/" for pool in pools if pool is not None and pool.shared)
-        seen = "/" if node == self._context.node else shared
-        return {await self.identity_of(path) for path in paths if path.startswith(seen)}
 
     async def on_network(self, record: SpecRecord, vm: VirtualMachineSpec) -> tuple[DiskStatus, ...]:
         """The VM's disks on a network with who holds them, as they are now. Raises DiskError."""
@@ -355,7 +323,7 @@ class DiskWork:
                 await backend.revert(item.image, snapshot, share)
             case Make(content=content):
                 placing = self._placing(record, item)
-                await self.refuse_written([placing.parent] if placing.parent else [])
+                await refuse_written(self._context, [placing.parent] if placing.parent else [])
                 await self.records.begin(placing)
                 try:
                     await backend.create(
@@ -417,21 +385,10 @@ class DiskWork:
         told = {each.processor if each is not None else "" for each in found}
         return tuple(sorted(told)) if len(found) > 1 and "" not in told else ()
 
-    async def _network_key(self, path: str) -> str:
-        """The key of a network disk that a domainXML brings along: its identity, if it is in a pool of ours,
-        so that no VM of the pool has it too; else its name, one image for the whole cluster."""
-        for _, backend in sorted(self._context.pools.all().items()):
-            if backend.network is not None and RbdName.parse(path) is not None:
-                try:
-                    return await backend.identify(path, timeout=self._context.deadlines.disk)
-                except (ImageInvalid, ImageMissing):
-                    continue
-        return f"network/{path}"
-
     async def _foreign_writable(self, definition: Definition, planned: list[_Planned]) -> list[str]:
         """Keys of writable paths that no `disks` entry stands for: a domainXML's own, and the NVRAM."""
         known = {item.action.info.path for item in planned if isinstance(item.action, Use)}
-        return [await self.identity_of(path) for path in sorted(set(definition.writable) - known)]
+        return [await identity_of(self._context, path) for path in sorted(set(definition.writable) - known)]
 
 
 def _names_of(info: ImageInfo) -> tuple[str, ...]:

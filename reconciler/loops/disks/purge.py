@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from reconciler.loops.disks.former import with_former
+from reconciler.loops.disks.identities import with_former
+from reconciler.loops.disks.image_holders import refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.past import look
-from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.whereabouts import outdated
@@ -61,9 +61,8 @@ class _Image:
 class Purge:
     """Of the VMs of one node."""
 
-    def __init__(self, context: NodeContext, disks: DiskWork) -> None:
+    def __init__(self, context: NodeContext) -> None:
         self._context = context
-        self._disks = disks
 
     async def keys(self, record: SpecRecord, vm: VirtualMachineSpec) -> tuple[str, ...]:
         """What is to be claimed first: the images that go. Raises DiskError."""
@@ -77,7 +76,7 @@ class Purge:
         context, images = self._context, await self._images(record, vm)
         images = [i if i.why or i.info.identity in held else replace(i, why=BACK) for i in images]
         going = [image for image in images if not image.why]
-        await self._disks.refuse_written([image.info.identity for image in going])
+        await refuse_written(self._context, [image.info.identity for image in going])
         # First, so that it is told of also when this daemon ends before it has said more.
         stones = {keys.volume(i.pool, i.name): self._stone(record, i, IN_TRASH.format(i.pool)) for i in going}
         if stones:

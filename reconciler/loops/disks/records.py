@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from reconciler.loops.disks.former import with_former
+from reconciler.loops.disks.identities import with_former
 from reconciler.loops.disks.image_holders import holders_of
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext

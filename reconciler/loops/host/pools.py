@@ -28,7 +28,7 @@ class Pools:
         self.looked_through: dict[str, DiskBackend] = {}
         """Of which the store knows what is built on what (loops/disks/layers.py)."""
         self.former_names = True
-        """Whether images may be held by the names that they had in older stores (loops/disks/former.py)."""
+        """Whether images may be held by their names in older stores (loops/disks/identities.py)."""
 
     def specs(self) -> dict[str, StoragePoolSpec]:
         """Every pool's spec by name."""

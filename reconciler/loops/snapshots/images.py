@@ -7,7 +7,7 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from reconciler.loops.disks.preparing import DiskWork
+from reconciler.loops.disks.image_holders import refuse_written
 from reconciler.loops.disks.vm_disks import images_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.snapshots.gathering import Gathered, VmImage, gather
@@ -39,7 +39,6 @@ class SnapshotImages:
 
     def __init__(self, context: NodeContext) -> None:
         self._context = context
-        self._disks = DiskWork(context)
 
     def home(self, vm: str) -> str:
         """The node that alone can work on its images: it runs there, or one of them is only there. Empty: any
@@ -93,7 +92,7 @@ class SnapshotImages:
             raise ConflictError(
                 f"virtualmachine '{vm}' may write to its disks: {why}", cure="try again later"
             )
-        await self._disks.refuse_written(identities)
+        await refuse_written(self._context, identities)
 
     async def reverting(self, images: tuple[Kept, ...]) -> str:
         """The snapshot that one of them is to become again. Raises DiskError."""

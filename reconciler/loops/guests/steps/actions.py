@@ -14,6 +14,7 @@ from dataclasses import replace
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.access.guest_keys import GuestKeys
 from reconciler.loops.disks.access.holders import why_not
+from reconciler.loops.disks.image_holders import refuse_written
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.disks.purge import Purge
 from reconciler.loops.guests.steps.changes import Changes
@@ -71,7 +72,7 @@ class Actions:
         self._clients = clients
         self._keys = guest_keys
         self._requeue = requeue
-        self._purge_of = Purge(context, disks)
+        self._purge_of = Purge(context)
         self._clocks = GuestClocks(context)
         self._changes = Changes(context, disks, clients, guest_keys, requeue)
 
@@ -130,7 +131,7 @@ class Actions:
         look = await self._disks.look(job.record, job.vm)
         former = job.view.claim.former_clients if job.view.claim is not None else ()
         await self._clients.refuse_held(look.prepared.identities, {*former, *self._clients.departed()})
-        await self._disks.refuse_written(look.prepared.identities, job.name)
+        await refuse_written(self._context, look.prepared.identities, job.name)
         job.state.notes = look.notes
         job.state.definition = look.definition
         job.state.memory = replace(job.state.memory, prepared=look.prepared)
@@ -337,7 +338,7 @@ class Actions:
         if vm is None or record is None:
             raise ConflictError(f"the record of {name} cannot be read")
         named = (await self._disks.look(record, vm)).prepared.identities
-        found = images_in(await holdings(context, self._disks, job, named))
+        found = images_in(await holdings(context, job, named))
         return tuple(sorted(set(found) - set(claim.disks)))
 
     async def _resume(self, job: Job) -> None:

@@ -16,6 +16,8 @@ from typing import Any
 
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.access.guest_keys import GuestKeys
+from reconciler.loops.disks.identities import identity_of
+from reconciler.loops.disks.image_holders import refuse_written
 from reconciler.loops.disks.preparing import DiskWork, Need
 from reconciler.loops.guests.steps.claims import Job, commit_claim, free
 from reconciler.loops.host.context import NodeContext, VmState
@@ -204,7 +206,7 @@ class Changes:
             raise ChangeRefused("until then the running guest has an empty CD drive of that name")
         if not there:
             await self._refuse_second(claim, need, shape)
-            await self._disks.refuse_written(need.keys, job.name)
+            await refuse_written(self._context, need.keys, job.name)
         if claim.plugging is None or set(need.keys) - set(claim.disks):
             await self._hold(job, claim, disk, need)
             return
@@ -236,7 +238,7 @@ class Changes:
         if not taken:
             return
         for name, path in sorted(shape.disks.items()):
-            if await self._disks.identity_of(path) in taken:
+            if await identity_of(self._context, path) in taken:
                 raise ChangeRefused(f"an image that it needs is disk '{name}' of the running guest")
         raise ChangeRefused("the running guest has an image that it needs")
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
-from reconciler.loops.disks.former import with_former
+from reconciler.loops.disks.identities import identity_of, with_former
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.guests.steps.claims import Job, commit_claim, disk_claims, held_by
 from reconciler.loops.host.context import NodeContext
@@ -41,7 +41,7 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     # Its mark keeps the generation that it was started with: what has changed since is still to come to it.
     started = replace(record, metadata=replace(record.metadata, generation=domain.generation))
     look = await disks.look(started, vm)
-    has = await holdings(context, disks, job, look.prepared.identities)
+    has = await holdings(context, job, look.prepared.identities)
     if look.definition is None:
         # Disks that its manifest has got since, or that are to grow, wait for the next start.
         there = tuple(disk for disk in vm.disks if disk.name not in look.prepared.missing)
@@ -82,9 +82,7 @@ async def _is_settled(disks: DiskWork, record: SpecRecord, disk: Disk) -> bool:
     return True
 
 
-async def holdings(
-    context: NodeContext, disks: DiskWork, job: Job, wanted: tuple[str, ...]
-) -> tuple[str, ...]:
+async def holdings(context: NodeContext, job: Job, wanted: tuple[str, ...]) -> tuple[str, ...]:
     """The images that it may write to and the host's devices that it has, as a claim holds them, whatever its
     manifest says by now; names in pools are kept as well."""
     if not isinstance(job.controller, Adopter):
@@ -92,7 +90,7 @@ async def holdings(
     found = await job.controller.stranger(job.name, timeout=context.deadlines.observe)
     if found is None:
         raise ConflictError(f"the domain {job.name} has ended meanwhile")
-    live = {await disks.identity_of(path) for path in found.writable}
+    live = {await identity_of(context, path) for path in found.writable}
     named = {image for image in wanted if image.startswith("name/")}
     devices = {device_key(context.node, address) for address in found.devices}
     return tuple(sorted(await with_former(context, live) | named | devices))
