@@ -175,6 +175,8 @@ class Technicians:
         claims = (load(Claim, item.value) for item in cluster.world.storage.cluster.list(keys.CLAIMS).items)
         if any(wrong in hosts_of(claim) for claim in claims):
             ask_of_node(cluster, host, NodeVerb.DRAIN, wrong)
+            if self._is_new(host) and cluster.loops(host) is not None:
+                self._say_down(host, host, lambda: None)  # its VMs may wait for the machine before
             cluster.world.schedule.call_later(PAUSE, self._drain, host)
         else:
             self._call(host, host)
@@ -196,10 +198,14 @@ class Technicians:
             return False
         value = stored(self._cluster, keys.member(host))
         asks = value is not None and load(Member, value).applicant is not None
-        machine, session = self._cluster.hosts[host], stored(self._cluster, keys.session(host))
         # One that came in since an older store was saved cannot ask while Ceph shuts it out.
-        other = session is not None and load(Session, session).machine_id != machine.machine_id
-        return asks or machine.last_run is None or (other and self._barred(host))
+        shut_out = self._is_new(host) and self._barred(host)
+        return asks or self._cluster.hosts[host].last_run is None or shut_out
+
+    def _is_new(self, host: str) -> bool:
+        """Whether the store knows another machine by its name."""
+        value = stored(self._cluster, keys.session(host))
+        return value is not None and load(Session, value).machine_id != self._cluster.hosts[host].machine_id
 
 
 def _saying(
