@@ -15,7 +15,6 @@ from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.access.guest_keys import GuestKeys
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.guests.failures import (
-    changes,
     explained,
     note_exit,
     note_failure,
@@ -29,7 +28,7 @@ from reconciler.loops.guests.failures import (
 from reconciler.loops.guests.hangs import Pings
 from reconciler.loops.guests.observing import domain_of, with_clients
 from reconciler.loops.guests.readings import GUEST_EAGER, GUEST_FRESH, Readings
-from reconciler.loops.guests.status import build_status, status_key
+from reconciler.loops.guests.status import because, write_status
 from reconciler.loops.guests.steps.actions import Actions
 from reconciler.loops.guests.steps.changes import due_change
 from reconciler.loops.guests.steps.claims import Job
@@ -57,9 +56,8 @@ from reconciler.resources.errors import (
 )
 from reconciler.resources.inventories import LEARNT
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import ClaimPhase, dump
+from reconciler.resources.records import ClaimPhase
 from reconciler.resources.status import ForeignDomain, Phase, VmNodeStatus
-from reconciler.resources.transactions import Committed
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
 log = logging.getLogger(__name__)
@@ -305,7 +303,7 @@ class Agent:
         self._queue.add(name)
 
     async def _act(self, job: Job, decision: Decision) -> None:
-        log.debug("vm %s: %s%s", job.name, decision.step, _because(decision.message))
+        log.debug("vm %s: %s%s", job.name, decision.step, because(decision.message))
         before = job.view.claim
         try:
             await self._actions.run(job, decision)
@@ -436,21 +434,16 @@ class Agent:
             now=context.clock.monotonic(),
         )
         if controller is None:
-            await self._without_controller(name, view, state, vm, host)
+            await self._without_controller(view, state, vm, host)
             return None
         return Job(name=name, view=view, state=state, record=record, vm=vm, controller=controller.lifecycle)
 
     def _reported_by(self, name: str) -> str:
-        status = self._context.views.record(status_key(name), VmNodeStatus)
+        status = self._context.views.record(keys.node_status(Kind.VIRTUAL_MACHINE, name), VmNodeStatus)
         return status.node if status is not None else ""
 
     async def _without_controller(
-        self,
-        name: str,
-        view: VmView,
-        state: VmState,
-        vm: VirtualMachineSpec | None,
-        host: str | None,
+        self, view: VmView, state: VmState, vm: VirtualMachineSpec | None, host: str | None
     ) -> None:
         """The VM's controller is not on this node: say so, if the VM concerns this node at all."""
         concerns = view.binding is not None and view.binding.node == view.here.node
@@ -459,7 +452,7 @@ class Agent:
         have = ", ".join(sorted(self._context.controllers)) or "none"
         message = f"this node has no controller '{host}' (it has: {have})"
         decision = Decision(step=Step.WAIT, phase=Phase.FAILED, message=message)
-        await self._write_status(name, view, state, decision, vm)
+        await self._write_status(view, state, decision, vm)
 
     def _drop(self, name: str) -> None:
         """The VM is gone for good."""
@@ -469,35 +462,10 @@ class Agent:
             self._context.views.forget(key)
 
     async def _report(self, job: Job, decision: Decision) -> None:
-        await self._write_status(job.name, job.view, job.state, decision, job.vm)
+        await self._write_status(job.view, job.state, decision, job.vm)
 
     async def _write_status(
-        self, name: str, view: VmView, state: VmState, decision: Decision, vm: VirtualMachineSpec | None
+        self, view: VmView, state: VmState, decision: Decision, vm: VirtualMachineSpec | None
     ) -> None:
-        status = build_status(self._context, view, state, decision, vm)
-        if status is None or status == state.written or view.here.lost or view.here.held:
-            return
-        if state.written is None or state.written.phase != status.phase:
-            before = state.written.phase if state.written is not None else "new"
-            log.info("vm %s: %s -> %s%s", name, before, status.phase, _because(status.message))
-        # Only beside the spec it is about: a status that comes after the deletion's end would stay for ever.
-        spec = keys.spec(Kind.VIRTUAL_MACHINE, name)
-        revision = self._context.views.cache.revision_of(spec)
-        if not revision:
-            return
-        failed = changes(self._context, name, state, status.uid, view.wanted.intent.reset_failures)
-        result = await self._context.writer.commit(
-            puts={status_key(name): dump(status), **failed.puts},
-            deletes=failed.deletes,
-            compares={spec: revision},
-            guards=(keys.SCHEMA, keys.session(self._context.node)),
-            wait=False,
-        )
-        if isinstance(result, Committed):
-            state.written = status
-        else:
-            self._queue.add_at(name, self._context.clock.monotonic() + 0.1)
-
-
-def _because(message: str) -> str:
-    return f": {message}" if message else ""
+        if not await write_status(self._context, view, state, decision, vm):
+            self._queue.add_at(view.name, self._context.clock.monotonic() + 0.1)

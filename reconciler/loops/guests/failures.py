@@ -6,7 +6,6 @@ import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from reconciler.loops.guests.status import status_key
 from reconciler.loops.host.context import NodeContext, VmState
 from reconciler.planning.backoff import delay
 from reconciler.planning.guests.hangs import Watch
@@ -49,7 +48,7 @@ def restore(context: NodeContext, name: str, state: VmState, intent: Intent) -> 
     if not state.loaded:
         state.loaded = True
         state.reset_id = intent.reset_failures
-        before = context.views.record(status_key(name), VmNodeStatus)
+        before = context.views.record(keys.node_status(Kind.VIRTUAL_MACHINE, name), VmNodeStatus)
         if before is not None and before.node == context.node:
             state.written = before
             state.restarts = before.restarts
@@ -66,7 +65,7 @@ def take_over(context: NodeContext, name: str, state: VmState, claim: Claim | No
     """A guest that came by live migration: its run goes on, and what is told of it."""
     if claim is None or claim.node != context.node or claim.phase is not ClaimPhase.RUNNING:
         return
-    before = context.views.record(status_key(name), VmNodeStatus)
+    before = context.views.record(keys.node_status(Kind.VIRTUAL_MACHINE, name), VmNodeStatus)
     if before is not None and before.node != context.node and before.uid == claim.uid:
         state.start_time, state.restarts = before.start_time, before.restarts
         state.last_exit = before.last_exit

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import logging
+
+from reconciler.loops.guests.failures import changes
 from reconciler.loops.guests.steps.changes import possible_changes
 from reconciler.loops.host.context import NodeContext, VmState
 from reconciler.loops.placement.input import cannot_migrate
@@ -12,6 +15,7 @@ from reconciler.resources import keys
 from reconciler.resources.domains import DomainPhase, Observed
 from reconciler.resources.errors import InvalidInput
 from reconciler.resources.kinds import Kind
+from reconciler.resources.records import dump
 from reconciler.resources.status import (
     Condition,
     ConditionStatus,
@@ -20,13 +24,44 @@ from reconciler.resources.status import (
     VmNodeStatus,
     merge_conditions,
 )
+from reconciler.resources.transactions import Committed
 from reconciler.resources.virtualmachine import VirtualMachineSpec
+
+log = logging.getLogger(__name__)
 
 SOON = 5.0
 """Seconds of work before which its rate says nothing."""
 
 
-def build_status(
+async def write_status(
+    context: NodeContext, view: VmView, state: VmState, decision: Decision, vm: VirtualMachineSpec | None
+) -> bool:
+    """Tell what has changed; False when the store refused, and it is to be told again. Raises StoreError."""
+    name, status = view.name, _build(context, view, state, decision, vm)
+    if status is None or status == state.written or view.here.lost or view.here.held:
+        return True
+    if state.written is None or state.written.phase != status.phase:
+        before = state.written.phase if state.written is not None else "new"
+        log.info("vm %s: %s -> %s%s", name, before, status.phase, because(status.message))
+    # Only beside the spec it is about: a status that comes after the deletion's end would stay for ever.
+    spec = keys.spec(Kind.VIRTUAL_MACHINE, name)
+    revision = context.views.cache.revision_of(spec)
+    if not revision:
+        return True
+    failed = changes(context, name, state, status.uid, view.wanted.intent.reset_failures)
+    result = await context.writer.commit(
+        puts={keys.node_status(Kind.VIRTUAL_MACHINE, name): dump(status), **failed.puts},
+        deletes=failed.deletes,
+        compares={spec: revision},
+        guards=(keys.SCHEMA, keys.session(context.node)),
+        wait=False,
+    )
+    if isinstance(result, Committed):
+        state.written = status
+    return isinstance(result, Committed)
+
+
+def _build(
     context: NodeContext, view: VmView, state: VmState, decision: Decision, vm: VirtualMachineSpec | None
 ) -> VmNodeStatus | None:
     """The status to report now, or None when this node has nothing to say about the VM."""
@@ -103,8 +138,8 @@ def _differences(
         return (f"spec (what it was started with cannot be read: {error.message})",), ()
     if vm is None or started is None or view.claim is None:
         return (), ()
-    changes = possible_changes(context, view.name, view.claim, vm)
-    coming, hindered = under_way(changes, state.tries), obstacles(changes, state.tries)
+    possible = possible_changes(context, view.name, view.claim, vm)
+    coming, hindered = under_way(possible, state.tries), obstacles(possible, state.tries)
     different = pending_fields(started, vm)
     pending = tuple(field for field in different if field not in coming)
     waiting = [field for field in pending if field not in hindered]
@@ -195,6 +230,6 @@ def _ready(view: VmView, phase: Phase, message: str) -> Condition:
     )
 
 
-def status_key(name: str) -> str:
-    """Where the agent writes the status of the VM called `name`."""
-    return keys.node_status(Kind.VIRTUAL_MACHINE, name)
+def because(message: str) -> str:
+    """The end of a line of the log."""
+    return f": {message}" if message else ""
