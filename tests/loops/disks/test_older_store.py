@@ -40,6 +40,14 @@ def order_purge(people: People, on: str) -> None:
     people.world.run_until(lambda: load(SpecRecord, people.stored(SPEC)).purge, 10.0, "it is ordered")
 
 
+def edit_while_all_are_off(people: People, **files: str | None) -> None:
+    """In each host's directory; None removes a file."""
+    for name in people.cluster.hosts:
+        people.world.node(name).stop()
+        for stem, text in files.items():
+            people.cluster.save(name, f"{stem}.yaml", None if text is None else text.encode())
+
+
 def test_a_purge_that_an_older_store_has_half_of_keeps_the_disk_of_a_later_vm(people: People) -> None:
     order_purge(people, "r1")
     backup = people.world.storage.cluster.backup()
@@ -75,9 +83,7 @@ def written_without_a_record(people: People) -> None:
     backup = people.world.storage.cluster.backup()
     people.save("later", vm("later", WEBS))
     people.runs("later", FILE)
-    for name in people.cluster.hosts:
-        people.world.node(name).stop()
-        people.cluster.save(name, "later.yaml", None)
+    edit_while_all_are_off(people, later=None)
     people.put_back(backup)
     assert people.stored(keys.spec(Kind.VIRTUAL_MACHINE, "later")) is None
     assert people.disks("later") == (FILE,)
@@ -119,10 +125,7 @@ def test_a_file_that_a_guest_has_got_since_is_nobody_elses(people: People, resta
         people.save("db", vm("db", ROOT, runStrategy="Halted"), wait=10.0)
     people.save("db", vm("db", ROOT, WEBS.replace("name: root", "name: data")))
     people.runs("db", DB, FILE)
-    for name in people.cluster.hosts:
-        people.world.node(name).stop()
-        people.cluster.save(name, "db.yaml", None)
-        people.cluster.save(name, "web.yaml", vm("web", ROOT, runStrategy="Always").encode())
+    edit_while_all_are_off(people, db=None, web=vm("web", ROOT, runStrategy="Always"))
     people.put_back(backup)
     assert (people.disks("db"), people.disks("web")) == ((DB, FILE), ())
     people.delete("db", purge=False)
@@ -133,10 +136,8 @@ def test_a_host_has_not_said_what_runs_on_it_while_the_files_of_a_guest_are_unkn
     backup = people.world.storage.cluster.backup()
     people.save("later", vm("later", WEBS))
     people.runs("later", FILE)
-    for name, host in people.cluster.hosts.items():
-        people.world.node(name).stop()
-        people.cluster.save(name, "later.yaml", None)
-        people.cluster.save(name, "web.yaml", vm("web", ROOT, runStrategy="Always").encode())
+    edit_while_all_are_off(people, later=None, web=vm("web", ROOT, runStrategy="Always"))
+    for host in people.cluster.hosts.values():
         host.faults = Faults(unavailable=("stranger",))
     people.put_back(backup)
     assert (people.disks("later"), people.disks("web")) == ((FILE,), ())
@@ -148,9 +149,7 @@ def test_a_guest_is_taken_over_though_the_older_store_has_its_disk_elsewhere(peo
     backup = people.world.storage.cluster.backup()
     people.save("web", vm("web", "{name: root, size: 1Gi, pool: new, replaces: files/web.root}"))
     people.runs("web", "/new/web.root.raw")
-    for name in people.cluster.hosts:
-        people.world.node(name).stop()
-        people.cluster.save(name, "web.yaml", vm("web", "{name: system, size: 1Gi, pool: new}").encode())
+    edit_while_all_are_off(people, web=vm("web", "{name: system, size: 1Gi, pool: new}"))
     people.files.files.pop(FILE)
     people.put_back(backup)
     assert load(Claim, people.stored(keys.claim("web"))).node
