@@ -331,7 +331,9 @@ class Ancestry:
             self.history.setdefault(path, []).append(texts.get(path))
 
     def follows(self, texts: Mapping[str, bytes], there: Mapping[str, bytes]) -> None:
-        """Git writes these over what is there, which may have become the store's text meanwhile."""
+        """Git writes these over what is there, which may have become the store's text meanwhile. They are
+        saved anew, whatever backup has brought them as old copies."""
+        self._old.difference_update(texts.items())
         for path in texts.keys() & there.keys():
             self._parents.setdefault((path, texts[path]), set()).add(there[path])
 

@@ -1,0 +1,78 @@
+"""The audit of manifests: what it takes for a lost edit, and what it lets pass. The tests play the store."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from reconciler.sim.scenarios.invariants import Ancestry
+from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.world import World
+from reconciler.testing.manifests import parse
+
+PATH = "web.yaml"
+FIRST, SECOND = b"# first", b"# second"
+
+
+@pytest.fixture
+def cluster() -> Iterator[SimCluster]:
+    with World(seed=3) as world:
+        yield SimCluster(world, ("r1", "r2"), parse)
+
+
+@pytest.fixture
+def audit(cluster: SimCluster) -> Ancestry:
+    """Somebody on r1 has saved one text, and then another."""
+    audit = Ancestry(cluster)
+    for text in (FIRST, SECOND):
+        cluster.save("r1", PATH, text)
+        audit.stored(PATH, text)
+    assert audit.broken == []
+    return audit
+
+
+def test_an_edit_by_somebody_who_had_not_seen_the_last_one_is_found(cluster, audit) -> None:
+    cluster.save("r2", PATH, b"# third")
+    audit.stored(PATH, b"# third")
+    assert audit.broken == ["web.yaml: '# second' was replaced by '# third', whose author had not seen it"]
+
+
+def test_a_deletion_that_nobody_made_is_found(audit) -> None:
+    audit.stored(PATH, None)
+    assert audit.broken == ["web.yaml: '# second' was deleted, and nobody who had it removed it"]
+
+
+def test_a_saved_text_that_is_nowhere_is_found(cluster, audit) -> None:
+    cluster.save("r2", PATH, b"# third")
+    assert audit.lost() == ()
+    del cluster.hosts["r2"].directory.files[PATH]
+    assert audit.lost() == ("web.yaml as saved on r2 ('# third') is nowhere",)
+
+
+@pytest.mark.parametrize("by_git", [False, True])
+def test_the_old_copy_of_a_backup_must_not_win_unless_git_saves_that_text_anew(
+    audit, monkeypatch, by_git: bool
+) -> None:
+    monkeypatch.setattr(audit, "_had", lambda path, text: text in audit.history[path])
+    audit.put_back("r1", {PATH: FIRST}, {PATH: SECOND})
+    if by_git:
+        audit.follows({PATH: FIRST}, {PATH: SECOND})
+    audit.stored(PATH, FIRST)
+    assert audit.broken == ([] if by_git else ["web.yaml: '# second' was replaced by the old copy '# first'"])
+
+
+def test_the_end_of_a_rebase_has_seen_the_text_that_it_writes_over(audit) -> None:
+    audit.follows({PATH: FIRST}, {PATH: SECOND})
+    audit.stored(PATH, FIRST)
+    assert audit.broken == []
+
+
+def test_after_an_older_store_only_texts_that_were_there_count_by_their_times(cluster, audit) -> None:
+    audit.begin_anew({PATH: b"# of the older store"})
+    audit.stored(PATH, SECOND)
+    audit.returned({PATH: FIRST})
+    audit.stored(PATH, FIRST)
+    assert audit.broken == []
+    audit.stored(PATH, b"# of nobody")
+    assert len(audit.broken) == 1
