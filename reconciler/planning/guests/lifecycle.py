@@ -78,13 +78,15 @@ def _decide(view: VmView) -> Decision:
     if view.seen.observed is None:
         concerned = _bound_here(view) or (view.claim is not None and view.claim.node == view.here.node)
         return Decision(step=Step.WAIT, phase=Phase.UNKNOWN if concerned else None, message=view.seen.unknown)
-    if isinstance(view.seen.observed, Observed) and not owned_here(view.seen.observed, view):
-        taken = view.claim is not None and view.claim.node == view.here.node
-        return _stray(view, view.seen.observed) if view.seen.takeable and not taken else _name_taken(view)
-    mine = view.claim is not None and view.claim.node == view.here.node
-    if isinstance(view.seen.observed, Observed):
-        return _present(view, view.seen.observed) if mine else _stray(view, view.seen.observed)
-    return _absent_claimed(view) if mine else _absent_unclaimed(view)
+    mine, domain = view.claim is not None and view.claim.node == view.here.node, view.seen.observed
+    if not isinstance(domain, Observed):
+        return _absent_claimed(view) if mine else _absent_unclaimed(view)
+    if not (view.seen.takeable or owned_here(domain, view)):
+        return _name_taken(view)
+    if never_ran(domain) and domain.node != view.here.node and not view.here.fenced:
+        # By its mark it was made for another node: somebody brings the guest here, and it may be there now.
+        return _wait(None, "", view.now + STOP_POLL)
+    return _present(view, domain) if mine else _stray(view, domain)
 
 
 def _another_machine(view: VmView) -> bool:
@@ -142,9 +144,6 @@ def _stray(view: VmView, domain: Observed) -> Decision:
     anywhere.
     """
     claim = view.claim
-    if never_ran(domain) and domain.node != view.here.node and not view.here.fenced:
-        # By its mark it was made for another node: somebody brings the guest here, and it may be there now.
-        return _wait(None, "", view.now + STOP_POLL)
     if claim is not None and domain.uid == claim.uid and _left_over(view, domain, claim):
         owner = f"node {claim.node}" if claim.node else "nobody"
         return Decision(
@@ -207,7 +206,10 @@ def _present(view: VmView, domain: Observed) -> Decision:
         return Decision(step=Step.RESUME, phase=Phase.STOPPING, message=note)
     if view.wanted.shut_down and not never_ran(domain):
         return _wait(Phase.STOPPING, view.wanted.shut_down, view.now + STOP_POLL)
-    unheld = is_of_earlier_run(claim, domain) and view.wanted.desired is not None
+    if never_ran(domain) and not owned_here(domain, view):
+        return _destroy(Phase.STARTING, "it was made under another store; it never ran, and is ended")
+    unmarked = not owned_here(domain, view) and view.memory.adopted != domain.incarnation
+    unheld = (is_of_earlier_run(claim, domain) or unmarked) and view.wanted.desired is not None
     if unheld and view.memory.failed is not Step.ADOPT:
         # First it holds what it writes to. If that fails, its claim goes on with the images that it has.
         return Decision(step=Step.ADOPT, phase=Phase.RUNNING, message="its record is of an earlier run")

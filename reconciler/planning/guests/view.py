@@ -66,6 +66,8 @@ class Memory:
     create_unknown: bool = False
     io_retry_at: float = 0.0
     committed: str = ""
+    adopted: str = ""
+    """The incarnation that was taken over: its mark stays another's where the controller cannot change it."""
     destroyed: float = float("-inf")
     stilled: bool = False
     thaw_at: float = 0.0

@@ -473,3 +473,37 @@ def test_a_vm_that_went_to_a_host_outside_is_started_again_on_a_persons_word_onl
     verbs = Intents(loops.views, loops.writer, loops.ports.clock, loops.ports.ids)
     world.call("r1", lambda ports: verbs.apply(Verb.RETRY, "web"))
     lab.until_recorded("web")
+
+
+@pytest.mark.parametrize("where", ["files", "ceph"])
+@pytest.mark.parametrize("mark", ["node", "cluster"])
+def test_a_guest_that_is_where_an_old_store_has_it_is_its_own_whatever_it_was_marked_with_since(
+    world: World, where: str, mark: str
+) -> None:
+    """A person has brought it back from another node, or a new store has had it meanwhile."""
+    lab = Lab(world, *NODES, where=where)
+    lab.save("web", vm("web", where))
+    lab.until_recorded("web")
+    world.run_for(40.0)
+    (home,), backup = lab.copies("web"), world.storage.cluster.backup()
+    if mark == "node":
+        lab.drain(home)
+        lab.save("node", MAINTENANCE.format(home, "false"))
+        lab.stop_all()
+        by_hand.migrate(lab.cluster, "web", home)
+        world.run_for(3.0)
+    else:
+        lab.stop_all()
+        world.storage.cluster.restore(MemoryCluster().backup())
+        lab.cluster.found()
+        lab.accept(*NODES)
+        world.run_for(20.0)
+        lab.stop_all()
+    before = lab.copies("web")[home]
+    world.storage.cluster.restore(backup)
+    lab.accept(*NODES)
+    world.run_for(60.0)
+    assert lab.recorded("web")
+    after = lab.copies("web")[home]
+    assert after.incarnation == before.incarnation
+    assert (after.node, after.cluster_uid) != (before.node, before.cluster_uid)

@@ -315,6 +315,23 @@ def test_a_spec_that_cannot_be_read_stops_nothing() -> None:
     assert decide(view(claim=MINE, observed=domain(), desired=None)).step is Step.WAIT
 
 
+@pytest.mark.parametrize("mark", [{"node": "r2"}, {"cluster_uid": "c0"}])
+def test_a_claimed_guest_with_another_mark_is_taken_over_once_and_looked_after(mark: dict[str, str]) -> None:
+    """Not every controller can change a mark."""
+    found = view(claim=MINE, observed=domain(**mark), takeable=True)
+    assert decide(found).step is Step.ADOPT
+    assert decide(but(found, fenced=True)).step is Step.DESTROY
+    assert decide(but(found, memory=Memory(adopted="i1"))).phase is Phase.RUNNING
+    assert decide(but(found, memory=Memory(adopted="i1"), desired=DELETED)).phase is Phase.TERMINATING
+    assert decide(but(found, takeable=False)).phase is Phase.FAILED
+
+
+def test_what_never_ran_and_has_another_mark_is_not_started_under_this_nodes_claim() -> None:
+    starting = view(claim=replace(MINE, phase=ClaimPhase.STARTING, clients=()), takeable=True)
+    assert decide(but(starting, observed=replace(FRESH, node="r2"))).step is Step.WAIT, "it may be arriving"
+    assert decide(but(starting, observed=replace(FRESH, cluster_uid="c0"))).step is Step.DESTROY
+
+
 def test_a_claim_of_another_node_is_not_touched() -> None:
     assert decide(view(claim=replace(MINE, node="r2"))).step is Step.WAIT
 

@@ -68,6 +68,7 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
         },
         deletes=tuple(sorted(held.keys() - {keys.disk(identity) for identity in claim.disks})),
     )
+    job.state.memory = replace(job.state.memory, adopted=domain.incarnation)
     context.event(
         EventType.NORMAL, Kind.VIRTUAL_MACHINE, job.name, "Adopted", "found it running and took it over"
     )
