@@ -83,7 +83,7 @@ class Storekeepers:
                 world.say(f"{name} is started again with --accept-store")
                 node.kill()
                 host.accepts = True
-                self._invariants.files.returned(host.directory.files)
+                self._invariants.files.accepted(host.directory.files)
                 node.start()
 
     def _end_unrecorded(self, host: str) -> None:

@@ -249,7 +249,7 @@ class Ancestry:
         self.history: dict[str, list[bytes | None]] = {}
         """By path, what the store has had."""
         self.stores = 0
-        """How often an older store was put back."""
+        """How often an older store was put back, or accepted once more."""
         self._cluster = cluster
         self._seen: dict[str, dict[str, bytes]] = {name: {} for name in cluster.hosts}
         self._parents: dict[tuple[str, bytes], set[bytes | None]] = {}
@@ -338,9 +338,13 @@ class Ancestry:
             self._parents.setdefault((path, texts[path]), set()).add(there[path])
 
     def returned(self, texts: Mapping[str, bytes]) -> None:
-        """These count by their times: git lays them back, and has kept them since before the older store; or
-        the store is accepted once more on a host that has them."""
+        """These count by their times: git lays them back, and has kept them since before an acceptance."""
         self._older_store.update(texts.items())
+
+    def accepted(self, texts: Mapping[str, bytes]) -> None:
+        """The store is accepted once more, on a host that has these."""
+        self.stores += 1
+        self.returned(texts)
 
     def keeps(self, txn: Txn, path: str) -> bool:
         """Whether a transaction that writes the file leaves what the store has in the history."""

@@ -71,8 +71,8 @@ def test_the_end_of_a_rebase_has_seen_the_text_that_it_writes_over(audit) -> Non
 def test_after_an_older_store_only_texts_that_were_there_count_by_their_times(cluster, audit) -> None:
     audit.begin_anew({PATH: b"# of the older store"})
     audit.stored(PATH, SECOND)
-    audit.returned({PATH: FIRST})
+    audit.accepted({PATH: FIRST})
     audit.stored(PATH, FIRST)
-    assert audit.broken == []
+    assert (audit.broken, audit.stores) == ([], 2)
     audit.stored(PATH, b"# of nobody")
     assert len(audit.broken) == 1
