@@ -17,7 +17,7 @@ from functools import partial
 from reconciler.loops.host.supervisor import Life
 from reconciler.planning.fencing.homecoming import LastRun
 from reconciler.ports.controller import Controller
-from reconciler.resources.errors import ControllerUnavailable, FenceFailed, VclError
+from reconciler.resources.errors import ControllerUnavailable, FenceFailed, NotOurs, VclError
 
 log = logging.getLogger(__name__)
 
@@ -69,6 +69,8 @@ class Lobby:
                     continue
                 found = True
                 if domain.node != context.node:
+                    why = f"{domain.name} has the mark of node {domain.node}, and keeps this fenced host out"
+                    log.warning("lobby: %s", NotOurs(why, cure=f"end it: virsh destroy {domain.name}"))
                     continue
                 log.warning("this host was fenced: ending %s", domain.name)
                 try:

@@ -1,10 +1,10 @@
 """Ends this node's guests after an order to shut down, past the agent and the store, which may not answer.
 
 Decides nothing itself: planning/power/shutdown.py says whose turn it is. Invariants: only domains with this
-cluster's and this node's marks are touched; a guest is ended the hard way only after the deadline; none is
-resumed but one that `vcl pause` has suspended and that is at home here, or one that the isolation has, whose
-disks no other host can reach; and the host goes off only when all guests of all hosts are seen to be gone, or
-time is up.
+cluster's mark are touched; a guest is ended the hard way only after the deadline, and only with this node's
+mark (SAFETY rule 9); none is resumed but one that `vcl pause` has suspended and that is at home here, or one
+that the isolation has, whose disks no other host can reach; and the host goes off only when all guests of all
+hosts are seen to be gone, or time is up.
 """
 
 from __future__ import annotations
@@ -184,9 +184,7 @@ class PowerDown:
                 whole = False
                 continue
             found += (
-                (controller.lifecycle, domain)
-                for domain in domains
-                if domain.cluster_uid == context.cluster_uid and domain.node == context.node
+                (controller.lifecycle, each) for each in domains if each.cluster_uid == context.cluster_uid
             )
         return found, whole
 
@@ -217,12 +215,12 @@ class PowerDown:
     async def _act(
         self, lifecycle: ResourceController, domain: Observed, turn: StopTurn, order: ShutdownOrder
     ) -> None:
-        now = self._context.clock.monotonic()
+        again = self._context.clock.monotonic() - self._asked.get(domain.name, float("-inf")) >= AGAIN
         try:
             async with asyncio.timeout(2 * CALL_SECONDS):
-                if turn.turn is Turn.END:
+                if turn.turn is Turn.END and domain.node == self._context.node:
                     await self._end(lifecycle, domain, turn)
-                elif turn.turn is Turn.ASK and now - self._asked.get(domain.name, float("-inf")) >= AGAIN:
+                elif turn.turn in (Turn.ASK, Turn.END) and again:
                     await self._ask(lifecycle, domain, order)
         except (VclError, TimeoutError) as error:
             self._failed(f"vm {domain.name}", error)

@@ -94,11 +94,12 @@ async def test_guests_of_others_are_left_alone(cluster: str, node: str) -> None:
     assert (host.lobby.empty, await host.names()) == (True, ["theirs"])
 
 
-async def test_a_guest_with_another_nodes_mark_is_neither_ended_nor_overlooked() -> None:
+async def test_a_guest_with_another_nodes_mark_is_neither_ended_nor_overlooked(caplog) -> None:
     host = Host()
     await host.guest("odd", "ours", "r1")
     await host.lobby.step()
     assert (host.lobby.empty, await host.names()) == (False, ["odd"])
+    assert "keeps this fenced host out; end it: virsh destroy odd" in caplog.text
 
 
 @pytest.mark.parametrize("processes", [True, None])

@@ -79,3 +79,21 @@ async def test_a_host_goes_off_when_every_controller_says_that_nothing_runs() ->
     await host.shut_down()
     await host.after(0.0)
     assert (host.runs(), host.switch.told) == ([], 1)
+
+
+@pytest.mark.parametrize("obeys", [True, False])
+async def test_a_guest_that_came_by_hand_is_asked_and_waited_for_and_never_ended(obeys: bool) -> None:
+    """It has the mark of the node that it came from until it is taken over, which takes a store."""
+    host = Host({})
+    hypervisor = host.controllers["one"].hypervisor
+    hypervisor.put(
+        Guest(name="moved", uid="m", cluster_uid="c1", node="r2", pause=PauseReason.NONE), "Started"
+    )
+    if not obeys:
+        hypervisor.faults = Faults(guests={**AT_ONCE, "moved": GuestFaults(refuses_shutdown=True)})
+    await host.shut_down()
+    for seconds in (0.0, DEADLINE):
+        await host.after(seconds)
+        assert (host.runs(), host.switch.told > 0) == (([], True) if obeys else (["moved"], False))
+    await host.after(15.0)
+    assert host.switch.told
