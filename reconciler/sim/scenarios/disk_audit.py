@@ -29,6 +29,8 @@ class DiskAudit:
         self.broken: list[str] = []
         self._read = read
         self._disks: set[str] = set()
+        self._given_up: dict[tuple[str, str], set[str]] = {}
+        """By VM and image that was begun, what was given up for it."""
 
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
@@ -45,12 +47,15 @@ class DiskAudit:
         records = [load(SpecRecord, value) for value in self._read(SPECS).values()]
         record = next((record for record in records if record.metadata.uid == uid), None)
         disks = record.spec.get("disks", ()) if record is not None else ()
-        unasked = first and not any("replaces" in disk for disk in disks)
+        named = {disk["replaces"] for disk in disks if "replaces" in disk}
+        given_up = named.union(*(self._given_up.get((uid, where), ()) for where in named))
+        self._given_up[uid, new.where] = given_up
+        unasked = first and not named
         for owner in (uid, *(self._former(record, records) if record is not None and unasked else ())):
             for value in self._read(keys.places(owner)).values():
                 old = load(DiskPlace, value)
                 had = old.identity and not old.left and old.where != new.where
-                if had and not any(_settles(disk, old) for disk in disks):
+                if had and old.where not in given_up and not any(_is(disk, old) for disk in disks):
                     self.broken.append(f"{uid} gets the new image {new.where}, and had {old.where}")
         for key, value in self._read(keys.VOLUMES).items():
             if unasked and key.endswith(f"/{new.image}") and load(VolumeRecord, value).trashed:
@@ -65,7 +70,7 @@ class DiskAudit:
         return () if back else (record.instead.uid,)
 
 
-def _settles(disk: Mapping[str, Any], old: DiskPlace) -> bool:
-    """Whether the disk is that image, or gives it up."""
+def _is(disk: Mapping[str, Any], old: DiskPlace) -> bool:
+    """Whether the disk is that image."""
     named = disk.get("image") == old.image or (disk["name"] == old.disk and "image" not in disk)
-    return disk.get("replaces") == old.where or (named and disk.get("pool", old.pool) == old.pool)
+    return bool(named and disk.get("pool", old.pool) == old.pool)
