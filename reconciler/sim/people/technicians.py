@@ -142,14 +142,19 @@ class Technicians:
     def _look(self) -> None:
         """Whether a new machine waits: they say that the old one is off, and switch the new one on when they
         had to switch it off for that. When so many wait that there can be no master, one that Ceph lets in
-        becomes the old machine by its id (docs/nodes.md)."""
+        becomes the old machine by its id (docs/nodes.md); without one they boot another, which may let itself
+        in then."""
         cluster = self._cluster
         cluster.world.schedule.call_later(5 * PAUSE, self._look)
         waiting = [host for host in sorted(cluster.hosts) if self._waits(host)]
         others = [name for name in sorted(cluster.hosts) if cluster.loops(name) is not None]
         if len(others) <= len(cluster.world.storage.cluster.list(keys.MEMBERS).items) // 2:
             if waiting:
-                self._pass_for_the_old_one(min(waiting, key=self._barred))
+                host = min(waiting, key=self._barred)
+                if not self._barred(host):
+                    self._pass_for_the_old_one(host)
+                cluster.world.node(host).power_off()
+                cluster.world.node(host).power_on()
             for name in self._wrong_names():
                 self._call_back(name.removesuffix(WRONG))
             return
@@ -186,8 +191,6 @@ class Technicians:
         if value is not None:
             self._cluster.world.say(f"{host} gets the machine id of the one before")
             self._cluster.hosts[host].machine_id = load(Session, value).machine_id
-            self._cluster.world.node(host).power_off()
-            self._cluster.world.node(host).power_on()
 
     def _barred(self, host: str) -> bool:
         return self._cluster.site is not None and self._cluster.site.bars(host)
