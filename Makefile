@@ -53,8 +53,8 @@ bite: install ## plants faults in the product, and shows which test catches each
 chaos: install ## accidents at random on real parts, as root: MINUTES=30, and SEED=N for the same ones again
 	$(BIN)/pytest -s tests/lab/chaos.py
 
-soak: install ## accidents at random in the simulation, on all processors: HOURS=10 of a cluster, a fault every 10 s
-	$(BIN)/python tools/soak.py --all --hours $(or $(HOURS),10) --jobs $$(nproc) --length 900 --density 0.1 --pace 10
+soak: install ## accidents at random in the simulation, on all processors: HOURS=10 of a cluster, a fault every 10 s; from SEED=N on
+	$(BIN)/python tools/soak.py --all --hours $(or $(HOURS),10) --jobs $$(nproc) --length 900 --density 0.1 --pace 10 $(if $(SEED),--seed $(SEED))
 
 demo: ## a one-node cluster in the background, and a VM that really boots; NODES=3 for three nodes on Ceph
 	@tools/install.sh $(if $(filter 1,$(or $(NODES),1)),demo,lab)
