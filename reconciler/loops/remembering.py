@@ -9,6 +9,7 @@ from dataclasses import replace
 from reconciler.loops.assembly import Node
 from reconciler.loops.membership.session import seen_of
 from reconciler.loops.membership.trust import Trust
+from reconciler.loops.store.whereabouts import known_vms
 from reconciler.planning.fencing.homecoming import LastRun
 from reconciler.planning.membership.store_memory import Seen, most
 from reconciler.resources.errors import StoreError
@@ -20,9 +21,9 @@ LOOK = 1.0
 
 
 class Remembering:
-    """The most that was seen of the store (SAFETY rule 3), and the members, as soon as they change: a host
-    that is fenced next can only be let in by those that it knows. `last`: this run of the daemon;
-    `keep_seen` and `keep_run` put it on the disk."""
+    """The most that was seen of the store (SAFETY rule 3); the names of the VMs and the members as soon as
+    they change: a host that is fenced next can only be let in by those that it knows. `last`: this run of the
+    daemon; `keep_seen` and `keep_run` put it on the disk."""
 
     def __init__(
         self,
@@ -43,7 +44,7 @@ class Remembering:
     async def run(self) -> None:
         clock, due = self._node.ports.clock, 0.0
         while True:
-            if self._keep_members() and clock.monotonic() >= due:
+            if self._keep_members() and (clock.monotonic() >= due or self._has_other_vms()):
                 await self._look()
                 due = clock.monotonic() + SEEN_EVERY - LOOK / 2
             await asyncio.sleep(LOOK)
@@ -64,13 +65,16 @@ class Remembering:
         )
         return True
 
+    def _has_other_vms(self) -> bool:
+        return self._saved is not None and self._saved.vms != known_vms(self._node.views)
+
     async def _look(self) -> None:
         node = self._node
         try:
             now = await seen_of(node.ports.store, node.begun, node.views)
         except StoreError:
             return  # what was seen before it was away is on disk; what comes after is looked at again
-        seen = most(self._seen, now) if now is not None else None
+        seen = most(self._seen, replace(now, vms=known_vms(node.views))) if now is not None else None
         if seen is not None and seen != self._saved:
             self._keep_seen(seen)
             self._seen = self._saved = seen

@@ -63,7 +63,8 @@ class Learning:
     which claims prove nothing; `why`, `by`: what made it necessary, and who wrote it.
 
     `done`: when a majority had answered; nothing is started or ended before. `unheard`: who had not by then;
-    `vms`: what there was then, if so and if a person had accepted the store.
+    `vms`: what there was then, or before by the nodes' memory, if a person had accepted the store; emptied
+    when all have answered in time.
     """
 
     since: int = 0

@@ -15,7 +15,7 @@ from dataclasses import replace
 from reconciler.loops.disks.identities import files_of_pools
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.host.context import NodeContext
-from reconciler.loops.store.whereabouts import outdated
+from reconciler.loops.store.whereabouts import known_vms, outdated
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.guests.whereabouts import asks
 from reconciler.planning.migration.steps import hosts_of
@@ -130,7 +130,8 @@ class Inventories:
         context, cache = self._context, self._context.views.cache
         now = context.clock.wall()
         if self._doubt:
-            learning = Learning(since=cache.revision, why=self._doubt, by=context.node)
+            vms = known_vms(context.views, *context.past.vms)
+            learning = Learning(since=cache.revision, why=self._doubt, by=context.node, vms=vms)
         elif context.past.known and not context.views.exists(LEARNT):
             learning = Learning(why="it was in use before", by=context.node, done=now)
         else:

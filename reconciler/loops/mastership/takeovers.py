@@ -73,7 +73,7 @@ class Takeovers:
         if not found.enough:
             return f"waiting for {missing} to say what runs there"
         before = nodes.learning or Learning(why="the store is new")
-        vms = tuple(sorted(names)) if found.missing and before.by else ()
+        vms = tuple(sorted({*names, *before.vms})) if found.missing and before.by else ()
         after = replace(before, done=context.clock.wall(), unheard=found.missing, vms=vms)
         if not await self._write({LEARNT: context.views.cache.revision_of(LEARNT)}, {LEARNT: dump(after)}):
             return "the records have changed"

@@ -27,6 +27,8 @@ async def trust(store: Store, known: Seen | None, begun: Begun, *, accept: bool 
     clusters = frozenset((known.cluster_uid, *known.clusters)) if known is not None else None
     if accept:
         seen = accepted(known, begun.seen) if known is not None and why else known
-        return Trust(seen=seen, past=StorePast(clusters=clusters, doubt=why or "a person asked for it"))
+        vms = known.vms if known is not None else ()
+        past = StorePast(clusters=clusters, doubt=why or "a person asked for it", vms=vms)
+        return Trust(seen=seen, past=past)
     past = StorePast(clusters=clusters, known=known is not None and not why)
     return Trust(seen=known, past=past, frozen=f"{why}: {ACCEPT}" if why else "")

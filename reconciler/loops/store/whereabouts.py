@@ -163,6 +163,12 @@ def outdated(views: Views, name: str) -> bool:
     return bool(learning.by) and views.cache.revision_of(keys.pin(name)) <= learning.since
 
 
+def known_vms(views: Views, *more: str) -> tuple[str, ...]:
+    """The names of all VMs, of those that there were before the store was accepted, and these."""
+    learning = views.record(LEARNT, Learning) or Learning()
+    return tuple(sorted({*views.names(Kind.VIRTUAL_MACHINE), *learning.vms, *more}))
+
+
 def _began_since(fence: FenceRecord, session: Session | None) -> bool:
     return session is not None and session.session > fence.session
 

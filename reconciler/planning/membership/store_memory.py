@@ -27,6 +27,7 @@ class Seen:
     `session`: the highest number that a session of this node has had, in whatever store.
     `doubted`: the store that came after this was found to be another one, and nobody has accepted it.
     `clusters`: those to which the node belonged before this one.
+    `vms`: the names of those that the cluster had: they may run, whatever an older store and the files say.
     """
 
     cluster_uid: str
@@ -36,17 +37,20 @@ class Seen:
     session: int = 0
     doubted: bool = False
     clusters: tuple[str, ...] = ()
+    vms: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StorePast:
     """What this node remembers of its store, for its loops. `clusters`: to which it belonged before; None: it
     remembers nothing at all, and a domain that names the node is its own. `doubt`: why the store was not the
-    expected one, when a person has accepted it; `known`: it is the one that this node knew."""
+    expected one, when a person has accepted it; `known`: it is the one that this node knew. `vms`: as in
+    Seen."""
 
     clusters: frozenset[str] | None = None
     doubt: str = ""
     known: bool = False
+    vms: tuple[str, ...] = ()
 
     def owns(self, domain: Observed, node: str, cluster_uid: str) -> bool:
         """Whether vcl made the domain for this node's cluster, or for one that the node belonged to."""
@@ -107,4 +111,5 @@ def most(before: Seen | None, now: Seen) -> Seen:
         txn=newer.txn,
         session=max(before.session, now.session),
         clusters=before.clusters,
+        vms=newer.vms,
     )

@@ -343,6 +343,34 @@ def test_a_vm_with_another_disk_waits_for_a_host_that_may_run_it_with_the_earlie
     assert f"it may run on {home}, not heard since" in status.message
 
 
+@pytest.mark.parametrize("text", ["spec: [", "", None], ids=["broken", "emptied", "removed"])
+@pytest.mark.parametrize("times", [1, 2])
+def test_a_vm_that_only_the_nodes_remember_waits_for_a_host_that_may_run_it(
+    world: World, text: str | None, times: int
+) -> None:
+    """The older store lacks it, and its manifest says nothing when that store is accepted."""
+    lab = Lab(world, *NODES, where="ceph")
+    backup = world.storage.cluster.backup()
+    lab.save("web", vm("web", "ceph"))
+    lab.until_recorded("web")
+    world.run_for(2.0)
+    (home,), runs = lab.copies("web"), lab.runs("web")
+    others = [name for name in NODES if name != home]
+    for _ in range(times):
+        lab.stop_all()
+        world.storage.cluster.restore(backup)
+        for name in NODES:
+            lab.cluster.save(name, "web.yaml", None if text is None else text.encode())
+        lab.accept(*others)
+        world.run_for(40.0)
+    lab.cluster.save(others[0], "web.yaml", vm("web", "ceph").replace("root", "system").encode())
+    world.run_for(30.0)
+    status = lab.status("web")
+    assert lab.runs("web") == runs
+    assert status is not None
+    assert f"it may run on {home}, not heard since" in status.message
+
+
 def test_manifests_that_were_written_since_count_when_an_older_store_is_put_back(world: World) -> None:
     lab = Lab(world, *NODES)
     lab.save("web", vm("web", "files"))
