@@ -11,6 +11,7 @@ from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import SpecRecord, load
 from reconciler.resources.status import VmNodeStatus
+from reconciler.sim.guests.guests import Life
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.expect import running, stored
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_unlock
@@ -57,7 +58,7 @@ class Answers:
         elif "not started by vcl" in status.message:
             by_hand.destroy(cluster, vm)
             ask_to_unlock(cluster, first, vm)
-        elif END.search(status.message):
+        elif END.search(status.message) or self._outlives(vm):
             by_hand.destroy(cluster, vm)
         elif running(cluster, vm):
             return
@@ -70,6 +71,16 @@ class Answers:
         """Of a VM that they have removed they want nothing."""
         value = stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm))
         return value is not None and not load(SpecRecord, value).metadata.deletion_timestamp
+
+    def _outlives(self, vm: str) -> bool:
+        """Whether an earlier VM runs under the name of one that they have removed: vcl never ends that, and
+        has nothing to start for which it would ask them to."""
+        value = stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm))
+        if value is None or self._is_there(vm):
+            return False
+        guests = (guest for host in running(self._cluster, vm) for guest in self._cluster.guests(host))
+        uids = {guest.uid for guest in guests if guest.name == vm and guest.life is Life.ALIVE}
+        return bool(uids) and load(SpecRecord, value).metadata.uid not in uids
 
     def _bring_back(self, image: str) -> None:
         """`rbd trash restore`: an older store knows the image, and not that it was purged."""
