@@ -61,11 +61,9 @@ class Watched:
 
     def master(self, *names: str) -> str:
         """`agreed`, as soon as they are: they are not while one hands over, or is too slow to answer."""
-        said = [""]
-        self.until(
-            lambda: said.append(self.agreed(*names)) or said[-1], "they are of one mind about the master"
-        )
-        return said[-1]
+        while not (said := self.agreed(*names)):
+            self.until(lambda: self.agreed(*names), "they are of one mind about the master")
+        return said
 
     def agreed(self, *names: str) -> str:
         """Whom these nodes (none named: all) take for master; empty unless they are of one mind."""
