@@ -6,6 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from reconciler.loops.manifests.reader import digest
+from reconciler.resources import keys
+from reconciler.resources.texts import Replaced, pack
+from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.scenarios.invariants import Ancestry
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
@@ -52,9 +56,10 @@ def test_a_saved_text_that_is_nowhere_is_found(cluster, audit) -> None:
 
 @pytest.mark.parametrize("by_git", [False, True])
 def test_the_old_copy_of_a_backup_must_not_win_unless_git_saves_that_text_anew(
-    audit, monkeypatch, by_git: bool
+    cluster, audit, by_git: bool
 ) -> None:
-    monkeypatch.setattr(audit, "_had", lambda path, text: text in audit.history[path])
+    kept = pack(Replaced(digest=digest(FIRST), size=len(FIRST), node="r1", time=""), FIRST)
+    cluster.world.storage.cluster.apply(Txn(id="kept", puts=(Put(key=keys.text(PATH, 1), value=kept),)))
     audit.put_back("r1", {PATH: FIRST}, {PATH: SECOND})
     if by_git:
         audit.follows({PATH: FIRST}, {PATH: SECOND})
