@@ -18,6 +18,9 @@ spec: {cpu: {cores: 1}, memory: 64Ti, controller: dummy}
 """
 forwarded = sys.modules["vcl_lab_browser"].forwarded
 KNOWS = "(name) => rows.get('events').some((each) => each.name === name && each.reason === 'Started')"
+LINES = (
+    "(td) => { const text = new Range(); text.selectNodeContents(td); return text.getClientRects().length }"
+)
 
 
 @pytest.fixture
@@ -92,6 +95,15 @@ def test_what_happens_elsewhere_disturbs_nobody(home: Any, visit: Any) -> None:
         starts(page, home, f"other{number}")
         assert button.evaluate("(each) => each === document.activeElement"), place
     assert [url for url in asked if "as=Text" in url or "events" in url] == []
+
+
+def test_a_long_message_breaks_no_figure_beside_it(home: Any, visit: Any) -> None:
+    home.save("big", BIG.replace("64Ti", "1000Ti"))
+    page = visit(home.url)
+    page.set_viewport_size({"width": 900, "height": 700})
+    page.wait_for_selector("[data-vm=big]:has-text('Unschedulable')")
+    assert page.locator("[data-vm=big] .message").evaluate(LINES) > 1
+    assert page.locator("[data-vm=big] td:text-is('1000 TiB')").evaluate(LINES) == 1
 
 
 def test_a_vm_that_will_not_stop_has_its_console_and_its_screen(home: Any, visit: Any) -> None:
