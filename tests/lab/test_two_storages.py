@@ -6,6 +6,7 @@ Real Ceph, libvirt and QEMU; docs/lab.md lists which proof is where. The lab's a
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,6 +15,7 @@ from typing import Any
 import pytest
 
 pytestmark = [pytest.mark.ceph, pytest.mark.libvirt, pytest.mark.slow]
+forwarded = sys.modules["vcl_lab_browser"].forwarded
 
 FILES = """\
 apiVersion: vcl/v1
@@ -40,7 +42,7 @@ def told(proof: Any, vm: str) -> str:
     return str(proof.nodes[node].vcl("get", "vm", vm, "-o", "wide", "--no-headers").stdout)
 
 
-def test_storage_alone_is_no_proof_for_a_vm_that_also_has_a_file(proof: Any, files: Path) -> None:
+def test_storage_alone_is_no_proof_for_a_vm_that_also_has_a_file(proof: Any, files: Path, visit: Any) -> None:
     proof.run("image", "r3")
     proof.run("both", "r3", more=", {name: extra, pool: files, size: 1Mi}")
     assert (files / "both.extra.raw").exists()
@@ -49,6 +51,11 @@ def test_storage_alone_is_no_proof_for_a_vm_that_also_has_a_file(proof: Any, fil
     proof.restarts("image", before["image"])
     assert proof.fenced() == ["r3"]
     proof.until(lambda: "vcl node confirm-down r3" in told(proof, "both"), "it says what is missing")
+    with forwarded(proof.nodes["r1"].socket) as address:
+        page = visit(address)
+        page.click("section[aria-label^=Needs] li:has-text('Node r3') >> a:text('both')")
+        page.wait_for_selector(".title .badge.bad:text('Fencing')")
+        page.wait_for_selector("text=vcl node confirm-down r3")
     ends = time.monotonic() + LONG
     while time.monotonic() < ends:
         assert proof.homes("both") == []
