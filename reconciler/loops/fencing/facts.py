@@ -83,6 +83,7 @@ class FactReader:
         at_work = {name: claim for name, claim in self._working().items() if claim.node == node}
         bindings = self._bindings(node, claims)
         empty = self._says_empty(sight)
+        now = machine_of(session) if session is not None else Machine()
         names = called(host, sight.name if sight is not None else "", sights, self._given.timers)
         bare = FenceFacts(
             node=node,
@@ -100,7 +101,7 @@ class FactReader:
             word=self._word(node, record, session),
             alive=self._alive(sight, host) | ({host.boot_id} if names else set()),
             empty=empty is not None,
-            vouched=vouched(empty, host, claims, self._written(claims)),
+            vouched=vouched(empty, host, now, claims, self._written(claims)),
             silence=self._silence(sight, record),
             dated=self._is_dated(node),
         )

@@ -98,15 +98,22 @@ def counts(proof: HostProof, record: FenceRecord, alive: frozenset[str]) -> bool
 
 
 def vouched(
-    said: Heartbeat | None, host: Machine, claims: Mapping[str, Claim], written: Mapping[str, int]
+    said: Heartbeat | None,
+    host: Machine,
+    now: Machine,
+    claims: Mapping[str, Claim],
+    written: Mapping[str, int],
 ) -> frozenset[str]:
     """The VMs about which a host's word counts that nothing is left on it; `written`: the revisions of their
-    claims.
+    claims. It is the word of the boot that was fenced, or of a later one that has the node's session (`now`):
+    the blocklist may have shut that one out before it could write its return.
 
     When it starts a guest again, it writes the claim first: a claim that is younger than the copy of the
     store from which it spoke is not what it spoke of. One that waits to be let in has no copy: it speaks of
     all that its sessions until then have claimed."""
-    if said is None or said.boot_id != host.boot_id or not host.boot_id:
+    if said is None or not said.boot_id:
+        return frozenset()
+    if said.boot_id != host.boot_id and not (said.boot_id == now.boot_id and now.follows(host)):
         return frozenset()
     if not said.revision:
         return frozenset(vm for vm, claim in claims.items() if 0 < claim.session <= said.session)

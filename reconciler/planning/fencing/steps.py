@@ -60,9 +60,9 @@ class FenceFacts:
 
     `session`, `back`: session/NODE and return/NODE as they are now. `host`: whom it is about; `word`: what a
     person says of that one. `alive`: boot ids that are heard on the mesh or whose lease changes. `empty`: it
-    says on the mesh that nothing of the cluster is left on it; `vouched`: the VMs about which the very boot
-    that was fenced has said that. `dated`: the store was put back after the record was written, so what it
-    says of blocklists may be out of date.
+    says on the mesh that nothing of the cluster is left on it; `vouched`: the VMs about which the very
+    machine that was fenced has said that. `dated`: the store was put back after the record was written, so
+    what it says of blocklists may be out of date.
     `silence`: None when it is not silent, or this master has not watched for long enough to know.
     """
 
@@ -372,13 +372,7 @@ def _makes_room(facts: FenceFacts, record: FenceRecord) -> Fence | bool:
 
 def rebooted(facts: FenceFacts, record: FenceRecord) -> bool:
     """Whether the very machine that was fenced runs another kernel by now: nothing of the old one is left."""
-    session = facts.session
-    return (
-        session is not None
-        and bool(record.boot_id and record.machine_id)
-        and session.machine_id == record.machine_id
-        and session.boot_id != record.boot_id
-    )
+    return facts.session is not None and machine_of(facts.session).follows(machine_of(record))
 
 
 def _settled(facts: FenceFacts, record: FenceRecord) -> bool:

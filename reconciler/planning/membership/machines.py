@@ -36,6 +36,11 @@ class Machine:
             return False
         return bool(self.machine_id and other.machine_id) and self.machine_id != other.machine_id
 
+    def follows(self, earlier: Machine) -> bool:
+        """Whether it is the very machine that `earlier` is of, and runs another kernel."""
+        known = bool(earlier.boot_id and earlier.machine_id)
+        return known and self.machine_id == earlier.machine_id and self.boot_id != earlier.boot_id
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Newcomer:

@@ -39,13 +39,24 @@ def test_a_word_counts_for_what_was_claimed_before_it() -> None:
     """By its revision; from a daemon that waits to be let in, which has no copy of the store, by session."""
     claims = {"old": WEB, "new": replace(WEB, session=6)}
     written = {"old": 40, "new": 50}
-    assert vouched(replace(EMPTY, revision=45), HOST, claims, written) == {"old"}
-    assert vouched(EMPTY, HOST, claims, written) == {"old"}
-    assert vouched(replace(EMPTY, session=6), HOST, claims, written) == {"old", "new"}
+    assert vouched(replace(EMPTY, revision=45), HOST, HOST, claims, written) == {"old"}
+    assert vouched(EMPTY, HOST, HOST, claims, written) == {"old"}
+    assert vouched(replace(EMPTY, session=6), HOST, HOST, claims, written) == {"old", "new"}
 
 
 def test_another_boot_and_silence_say_nothing() -> None:
     for said in (None, replace(EMPTY, boot_id="boot-2"), replace(EMPTY, boot_id="")):
-        assert vouched(said, HOST, {"web": WEB}, {"web": 1}) == frozenset()
+        assert vouched(said, HOST, HOST, {"web": WEB}, {"web": 1}) == frozenset()
     unknown = replace(EMPTY, boot_id="")
-    assert vouched(unknown, Machine(), {"web": WEB}, {"web": 1}) == frozenset()
+    assert vouched(unknown, Machine(), Machine(), {"web": WEB}, {"web": 1}) == frozenset()
+
+
+def test_a_later_boot_speaks_once_it_has_the_session_and_only_on_the_same_machine() -> None:
+    said, later = replace(EMPTY, boot_id="boot-2"), replace(HOST, boot_id="boot-2")
+    assert vouched(said, HOST, later, {"web": WEB}, {"web": 1}) == {"web"}
+    for host, now in (
+        (HOST, replace(later, boot_id="boot-3")),
+        (HOST, replace(later, machine_id="machine-2")),
+        (replace(HOST, machine_id=""), replace(later, machine_id="")),
+    ):
+        assert vouched(said, host, now, {"web": WEB}, {"web": 1}) == frozenset()

@@ -113,3 +113,33 @@ def test_a_word_is_void_while_the_host_is_heard() -> None:
         world.run_for(20.0)
         assert site.owner() == site.victim
         assert site.alive_on(site.victim)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("restarted", [False, True])
+def test_a_host_that_has_booted_before_the_blocklist_reaches_it_is_believed_and_let_in(
+    restarted: bool,
+) -> None:
+    """Its hypervisor comes up late, so it has a session, and cannot write that nothing is left on it."""
+    with World(seed=3) as world:
+        site = Site(world, fencers=fencers, vm=VM, others=(FILES,)).started()
+        victim = site.owner()
+        site.ceph.blocklist.hang = True
+        world.node(victim).power_off()
+        world.run_until(lambda: site.record(victim) is not None, 30.0, "it is being fenced")
+        site.cluster.hosts[victim].faults = Faults(unavailable=(ALL,))
+        world.node(victim).power_on()
+        world.run_until(lambda: site.cluster.loops(victim) is not None, 60.0, "it has a session")
+        site.ceph.blocklist.hang = False
+        world.run_until(lambda: site.ceph.bars(victim), 60.0, "it is shut out")
+        world.run_for(20.0)
+        assert site.owner() == victim
+        site.cluster.hosts[victim].faults = Faults()
+        if restarted:
+            world.node(victim).kill()
+            world.node(victim).start()
+        else:
+            site.cluster.loops(victim).ports.controllers["dummy"].hypervisor.faults = Faults()
+        counted = site.counter()
+        world.run_until(lambda: site.counter() > counted + 5, 60.0, "the guest counts on")
+        world.run_until(lambda: site.record(victim) is None, 60.0, "its host is back")
