@@ -62,6 +62,8 @@ class Answers:
             by_hand.destroy(cluster, vm)
         elif running(cluster, vm):
             return
+        elif status.failures.reason == "ImageInUse" and self._shares_an_image(vm):
+            self._save(vm, {})
         elif f"`vcl retry {vm}`" in status.message:
             ask_of_vm(cluster, first, Verb.RETRY, vm)
         elif f"`virsh resume {vm}`" in status.message:
@@ -71,6 +73,20 @@ class Answers:
         """Of a VM that they have removed they want nothing."""
         value = stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm))
         return value is not None and not load(SpecRecord, value).metadata.deletion_timestamp
+
+    def _shares_an_image(self, vm: str) -> bool:
+        """Whether they have written one image's name into this manifest and into another."""
+        items = self._cluster.world.storage.cluster.list(keys.spec(Kind.VIRTUAL_MACHINE, "")).items
+        records = [load(SpecRecord, item.value) for item in items]
+        images = {
+            each.metadata.name: {
+                disk.get("image") or f"{each.metadata.name}.{disk['name']}"
+                for disk in each.spec.get("disks", ())
+            }
+            for each in records
+        }
+        mine = images.pop(vm, set())
+        return self._is_there(vm) and any(mine & theirs for theirs in images.values())
 
     def _outlives(self, vm: str) -> bool:
         """Whether an earlier VM runs under the name of one that they have removed: vcl never ends that, and
