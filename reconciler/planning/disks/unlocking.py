@@ -99,6 +99,17 @@ def refusal(holder: DiskHolder) -> tuple[str, str]:
     return "", ""
 
 
+def way_past(holder: DiskHolder) -> str:
+    """What a person can do for a VM that it keeps from starting. To unlock is advised only where it works."""
+    why, cure = refusal(holder)
+    if why:
+        return cure if holder.daemon else f"`{cure}`, or give this VM an image of its own"
+    return (
+        "end that client; only if it is surely dead, or must lose the image: "
+        "`vcl disk unlock VM DISK` shows it, asks, shuts it out and breaks its lock"
+    )
+
+
 def _node_at(client: str, known: Known) -> str:
     """The node that has the client's address, or nothing."""
     address = client.rpartition(":")[0].strip("[]")

@@ -188,7 +188,9 @@ async def test_a_client_of_another_vm_is_told_by_its_vm_and_node(world: World, n
     txn = Txn(id="t", puts=(Put(key=keys.claim("other"), value=record),))
     await world.store.txn(txn, timeout=1.0)
     await node.intend("web", Intent(run="Start", start="1"))
-    assert f"{other.address}, VM other on node r2" in await refused(node)
+    told = await refused(node)
+    assert f"{other.address}, VM other on node r2; `vcl stop other`, or give this VM an image of" in told
+    assert "unlock" not in told
 
 
 async def test_a_former_client_that_comes_back_to_life_is_shut_out_at_the_next_start(

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from reconciler.loops.disks.access.client_records import known_of
 from reconciler.loops.host.context import Held, NodeContext, VmState
-from reconciler.planning.disks.unlocking import identified, whose
+from reconciler.planning.disks.unlocking import identified, way_past, whose
 from reconciler.planning.guests.lifecycle import is_of_earlier_run, never_ran
 from reconciler.resources import keys
 from reconciler.resources.domains import Observed
@@ -173,11 +173,9 @@ class NetworkClients:
             held = await self._read(identity)
             others = tuple(holder for holder in held.holders if holder.client not in known)
             if others:
-                raise ImageInUse(
-                    self._story(identity, others),
-                    cure="end that client; only if it is surely dead, or must lose the image: "
-                    "`vcl disk unlock VM DISK` shows it, asks, shuts it out and breaks its lock",
-                )
+                records = known_of(self._context.views)
+                cures = dict.fromkeys(way_past(identified(holder, records)) for holder in others)
+                raise ImageInUse(self._story(identity, others), cure="; ".join(cures))
 
     def _story(self, identity: str, holders: tuple[Holder, ...]) -> str:
         known = known_of(self._context.views)
