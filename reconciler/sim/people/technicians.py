@@ -6,6 +6,7 @@ from collections.abc import Callable, Coroutine
 from random import Random
 from typing import Any
 
+from reconciler.planning.disks.working import working
 from reconciler.planning.fencing.confirming import Word
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.power.node_intents import NodeVerb
@@ -13,7 +14,7 @@ from reconciler.resources import keys
 from reconciler.resources.errors import VclError
 from reconciler.resources.fencing import ConfirmRecord, FenceRecord
 from reconciler.resources.membership import Member
-from reconciler.resources.records import Claim, Session, load
+from reconciler.resources.records import Claim, DiskClaim, Session, load
 from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.verbs import ask_of_node, ask_to_forget
 from reconciler.sim.site.cluster import SimCluster
@@ -141,20 +142,15 @@ class Technicians:
 
     def _look(self) -> None:
         """Whether a new machine waits: they say that the old one is off, and switch the new one on when they
-        had to switch it off for that. When so many wait that there can be no master, one that Ceph lets in
-        becomes the old machine by its id (docs/nodes.md); without one they boot another, which may let itself
-        in then."""
+        had to switch it off for that. When so many wait that there can be no master, one becomes the old
+        machine by its id, and is taken off the blocklist if all are on it (docs/nodes.md)."""
         cluster = self._cluster
         cluster.world.schedule.call_later(5 * PAUSE, self._look)
         waiting = [host for host in sorted(cluster.hosts) if self._waits(host)]
         others = [name for name in sorted(cluster.hosts) if cluster.loops(name) is not None]
         if len(others) <= len(cluster.world.storage.cluster.list(keys.MEMBERS).items) // 2:
             if waiting:
-                host = min(waiting, key=self._barred)
-                if not self._barred(host):
-                    self._pass_for_the_old_one(host)
-                cluster.world.node(host).power_off()
-                cluster.world.node(host).power_on()
+                self._pass_for_the_old_one(min(waiting, key=self._barred))
             for name in self._wrong_names():
                 self._call_back(name.removesuffix(WRONG))
             return
@@ -177,7 +173,9 @@ class Technicians:
 
     def _drain(self, host: str) -> None:
         cluster, wrong = self._cluster, host + WRONG
-        claims = (load(Claim, item.value) for item in cluster.world.storage.cluster.list(keys.CLAIMS).items)
+        store = cluster.world.storage.cluster
+        claims = [load(Claim, item.value) for item in store.list(keys.CLAIMS).items]
+        claims += working({i.key: load(DiskClaim, i.value) for i in store.list(keys.DISKS).items}).values()
         if any(wrong in hosts_of(claim) for claim in claims):
             ask_of_node(cluster, host, NodeVerb.DRAIN, wrong)
             if self._is_new(host) and cluster.loops(host) is not None:
@@ -187,10 +185,15 @@ class Technicians:
             self._call(host, host)
 
     def _pass_for_the_old_one(self, host: str) -> None:
-        value = stored(self._cluster, keys.session(host))
-        if value is not None:
-            self._cluster.world.say(f"{host} gets the machine id of the one before")
-            self._cluster.hosts[host].machine_id = load(Session, value).machine_id
+        cluster, machine = self._cluster, self._cluster.world.node(host)
+        machine.power_off()
+        if cluster.site is not None and cluster.site.bars(host):
+            cluster.world.say(f"ceph osd blocklist rm {machine.address}:0/0")
+            cluster.site.blocklist.remove(f"{machine.address}:0/0")
+        if (value := stored(cluster, keys.session(host))) is not None:
+            cluster.world.say(f"{host} gets the machine id of the one before")
+            cluster.hosts[host].machine_id = load(Session, value).machine_id
+        machine.power_on()
 
     def _barred(self, host: str) -> bool:
         return self._cluster.site is not None and self._cluster.site.bars(host)

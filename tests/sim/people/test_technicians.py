@@ -33,8 +33,7 @@ def test_of_two_new_machines_the_one_that_ceph_lets_in_passes_for_the_old_one() 
         world.run_until(lambda: all(map(site.cluster.loops, NODES)), 120.0, "all are in")
 
 
-def test_a_new_machine_that_ceph_shuts_out_keeps_its_id() -> None:
-    """With another one it would be a stranger to its own last run, and could never let itself in."""
+def test_a_new_machine_that_ceph_shuts_out_is_let_in_by_hand_when_the_majority_needs_it() -> None:
     with World(seed=3) as world:
         site = Site(world, fencers=lambda ceph, ports: (SiteFencer(ceph, ports.name), manual_fencer(ports)))
         world.power_on()
@@ -46,7 +45,6 @@ def test_a_new_machine_that_ceph_shuts_out_keeps_its_id() -> None:
         world.node(fenced).power_on()
         world.node(site.owner()).stop()
         world.run_for(10.0)
-        own = site.cluster.hosts[fenced].machine_id
+        assert (site.master(), site.ceph.bars(fenced)) == ("", True)
         Technicians(site.cluster, seed=3).begin(Agenda(0.0), pace=1.0)
-        world.run_for(30.0)
-        assert site.cluster.hosts[fenced].machine_id == own
+        world.run_until(lambda: site.master() and site.record(fenced) is None, 60.0, "it is in")
