@@ -25,6 +25,7 @@ NEW_POOL = re.compile(r"(?:new image|has it in|an image) (\S+)/")
 """What planning/disks/questions.py says."""
 GONE = re.compile(r"image '(\S+)' was there before")
 END = re.compile(r"`virsh (destroy|shutdown) \S+`|until a person ends it")
+EARLIER = re.compile(r"an earlier VM of this name \((?P<uid>\S+)\) still runs on node (?P<node>\S+),")
 PATIENT = 10.0
 """Seconds until a question that still stands is answered again."""
 
@@ -68,6 +69,16 @@ class Answers:
             ask_of_vm(cluster, first, Verb.RETRY, vm)
         elif f"`virsh resume {vm}`" in status.message:
             by_hand.resume(cluster, vm)
+
+    def end_earlier(self) -> None:
+        """Of whatever VM, also of one that is not theirs: its wait can keep a node from being deleted."""
+        cluster, prefix = self._cluster, keys.node_status(Kind.VIRTUAL_MACHINE, "")
+        for item in cluster.world.storage.cluster.list(prefix).items:
+            if asked := EARLIER.search(load(VmNodeStatus, item.value).message):
+                host = cluster.host_of(asked["node"])
+                for guest in cluster.guests(host):
+                    if guest.uid == asked["uid"]:
+                        by_hand.destroy(cluster, guest.name, host)
 
     def _is_there(self, vm: str) -> bool:
         """Of a VM that they have removed they want nothing."""

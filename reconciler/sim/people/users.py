@@ -137,6 +137,7 @@ class Users:
         """Whatever is held back is meant: the users did remove it."""
         for node in sorted(self._cluster.hosts):
             self._confirm_on(node)
+        self._answers.end_earlier()
         for vm in VMS:
             self._answers.give(vm)
             if (
