@@ -9,7 +9,7 @@ from random import Random
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import SpecRecord, load
+from reconciler.resources.records import Claim, Event, SpecRecord, load
 from reconciler.resources.status import VmNodeStatus
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.people import by_hand
@@ -79,6 +79,16 @@ class Answers:
                 for guest in cluster.guests(host):
                     if guest.uid == asked["uid"]:
                         by_hand.destroy(cluster, guest.name, host)
+
+    def end_namesakes(self) -> None:
+        """As the event RunsTwice asks, and only another VM of the name: two copies of one are vcl's fault."""
+        cluster = self._cluster
+        events = (load(Event, item.value) for item in cluster.world.storage.cluster.list(keys.EVENTS).items)
+        for name in sorted({event.name for event in events if event.reason == "RunsTwice"}):
+            claim = load(Claim, stored(cluster, keys.claim(name)) or b"{}")
+            for host in cluster.hosts if claim.node else ():
+                if any(guest.name == name and guest.uid != claim.uid for guest in cluster.guests(host)):
+                    by_hand.destroy(cluster, name, host)
 
     def _is_there(self, vm: str) -> bool:
         """Of a VM that they have removed they want nothing."""

@@ -138,6 +138,7 @@ class Users:
         for node in sorted(self._cluster.hosts):
             self._confirm_on(node)
         self._answers.end_earlier()
+        self._answers.end_namesakes()
         for vm in VMS:
             self._answers.give(vm)
             if (

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from random import Random
 
 import pytest
 
+from reconciler.sim.people import by_hand
 from reconciler.sim.people.answers import Answers
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import World
-from tests.sim.site.site import Site
+from tests.sim.site.site import NODES, Site
 
 pytestmark = pytest.mark.slow
 
@@ -23,3 +25,17 @@ def test_a_vm_that_names_the_image_of_another_gets_its_own() -> None:
         answers.give("web")
         answers.give("copy")
         assert saved == [("copy", {})]
+
+
+@pytest.mark.parametrize("same", [False, True])
+def test_of_what_runs_twice_they_end_another_vm_of_the_name_and_never_a_copy(same: bool) -> None:
+    with World(seed=3) as world:
+        site = Site(world, audited=False).started()
+        (guest,) = site.cluster.guests(site.owner())
+        other = min(set(NODES) - {site.owner()})
+        second = replace(guest, node=other, uid=guest.uid if same else "later", writable=())
+        by_hand._put(site.cluster, other, second)
+        world.run_until(lambda: world.log.said("it runs on node"), 60.0, "it is told")
+        world.run_for(3.0)
+        Answers(site.cluster, Random(0), print, choose=True).end_namesakes()
+        assert (site.alive_on(site.owner()), site.alive_on(other)) == (True, same)
