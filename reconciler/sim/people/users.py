@@ -36,6 +36,7 @@ class Users:
         self._renames = disks
         self._random = Random(f"{seed}/users")
         self._serial = 0
+        self._emptied: list[tuple[str, bytes, bytes]] = []
         self._answers = Answers(cluster, self._random, self._say_disk, choose=disks)
 
     def begin(self, agenda: Agenda, pace: float) -> None:
@@ -112,6 +113,7 @@ class Users:
         text = self._cluster.hosts[node].directory.files.get(path)
         if text:
             self._save(node, path, left := self._note())
+            self._emptied.append((path, left, text))
             wait = self._random.uniform(1.0, 10.0)
             self._cluster.world.schedule.call_later(wait, self._fill, node, path, left, text)
 
@@ -137,6 +139,9 @@ class Users:
         """Whatever is held back is meant: the users did remove it."""
         for node in sorted(self._cluster.hosts):
             self._confirm_on(node)
+            for path, left, text in self._emptied:  # a backup of a directory may have brought one back
+                if stored(self._cluster, keys.manifest(path)) not in (None, left):
+                    self._fill(node, path, left, text)
         self._answers.end_earlier()
         self._answers.end_namesakes()
         for vm in VMS:
