@@ -12,7 +12,7 @@ from reconciler.planning.fencing.failover import silence_of
 from reconciler.planning.fencing.judging import Judge, Suspect, Verdict, judge_node
 from reconciler.planning.fencing.proofs import vouched
 from reconciler.planning.fencing.steps import FenceFacts, FencerInfo, order_of
-from reconciler.planning.membership.liveness import Sight, heard, renews
+from reconciler.planning.membership.liveness import Sight, heard, renews, stands_still
 from reconciler.planning.membership.machines import Machine, accused, called, claimant, machine_of
 from reconciler.planning.migration.steps import hosts_of, share_of
 from reconciler.planning.timers import Timers
@@ -71,7 +71,7 @@ class FactReader:
 
     def facts(self, node: str, resting: frozenset[str]) -> FenceFacts | None:
         """Those of one node; None when its fencing's record cannot be read: then nothing is done."""
-        views = self._given.views
+        views, timers = self._given.views, self._given.timers
         record = self.record(node)
         if record is None and views.exists(keys.fence(node)):
             return None
@@ -84,7 +84,7 @@ class FactReader:
         bindings = self._bindings(node, claims)
         empty = self._says_empty(sight)
         now = machine_of(session) if session is not None else Machine()
-        names = called(host, sight.name if sight is not None else "", sights, self._given.timers)
+        names = called(host, sight.name if sight is not None else "", sights, timers)
         bare = FenceFacts(
             node=node,
             record=record,
@@ -103,6 +103,7 @@ class FactReader:
             empty=empty is not None,
             vouched=vouched(empty, host, now, claims, self._written(claims)),
             silence=self._silence(sight, record),
+            unrenewed=sight is not None and heard(sight, timers) and stands_still(sight, timers),
             dated=self._is_dated(node),
         )
         order = order_of(bare, record) if record is not None else None

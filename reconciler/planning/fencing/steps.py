@@ -64,6 +64,7 @@ class FenceFacts:
     machine that was fenced has said that. `dated`: the store was put back after the record was written, so
     what it says of blocklists may be out of date.
     `silence`: None when it is not silent, or this master has not watched for long enough to know.
+    `unrenewed`: it is heard, and its lease stands still.
     """
 
     node: str
@@ -86,6 +87,7 @@ class FenceFacts:
     vouched: frozenset[str] = frozenset()
     dated: bool = False
     silence: Silence | None = None
+    unrenewed: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -343,6 +345,9 @@ def _return(facts: FenceFacts, record: FenceRecord) -> NextStep:
             reasons.append(f"no fencer of the Ceph cluster {proof.fsid} is configured, to let it in again")
     if reasons:
         return Wait(reasons=tuple(reasons))
+    if settled and facts.unrenewed:
+        # The lease has stood still since the fencing: without the record, that would be a cause for the next.
+        return Wait(reasons=(f"{record.node} is back, and has not renewed its lease yet",))
     if settled:
         return Clear()
     there = facts.empty or not room

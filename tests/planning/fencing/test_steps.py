@@ -366,6 +366,13 @@ def test_a_node_that_rebooted_gets_all_its_entries_lifted_and_then_the_record_go
     assert next_step(facts(record, **back("boot-2"))) == Clear()
 
 
+def test_a_return_is_not_settled_before_the_lease_is_seen_to_change_again() -> None:
+    assert isinstance(next_step(facts(at_rest(), **back("boot-2"), unrenewed=True)), Lift)
+    record = lifted(at_rest(), "ceph-a", A, NOW, clients=True)
+    waiting = next_step(facts(record, **back("boot-2"), unrenewed=True))
+    assert waiting == Wait(reasons=("r3 is back, and has not renewed its lease yet",))
+
+
 @pytest.mark.parametrize(("boot", "machine"), [("boot-1", "machine-3"), ("boot-2", "machine-9")])
 def test_the_clients_entries_stay_for_the_same_boot_and_for_another_machine(boot: str, machine: str) -> None:
     step = next_step(facts(at_rest(), **back(boot, machine=machine)))

@@ -143,3 +143,5 @@ def test_a_host_that_has_booted_before_the_blocklist_reaches_it_is_believed_and_
         counted = site.counter()
         world.run_until(lambda: site.counter() > counted + 5, 60.0, "the guest counts on")
         world.run_until(lambda: site.record(victim) is None, 60.0, "its host is back")
+        world.run_for(10.0)
+        assert len(world.log.said("FencingBegun")) == 1, "its lease stood still only while it was shut out"
