@@ -83,7 +83,6 @@ class FactReader:
         at_work = {name: claim for name, claim in self._working().items() if claim.node == node}
         bindings = self._bindings(node, claims)
         empty = self._says_empty(sight)
-        now = machine_of(session) if session is not None else Machine()
         names = called(host, sight.name if sight is not None else "", sights, timers)
         bare = FenceFacts(
             node=node,
@@ -101,7 +100,7 @@ class FactReader:
             word=self._word(node, record, session),
             alive=self._alive(sight, host) | ({host.boot_id} if names else set()),
             empty=empty is not None,
-            vouched=vouched(empty, host, now, claims, self._written(claims)),
+            vouched=vouched(empty, host, machine_of(session), claims, self._written(claims)),
             silence=self._silence(sight, record),
             unrenewed=sight is not None and heard(sight, timers) and stands_still(sight, timers),
             dated=self._is_dated(node),

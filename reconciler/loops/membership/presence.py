@@ -265,7 +265,7 @@ class Membership:
         member = self.members().get(name)
         applicant = member.applicant if member is not None else None
         waits = applicant is not None and applicant.node == name and applicant.boot_id == speaker.boot_id
-        return waits or (session is not None and speaker.differs(machine_of(session)))
+        return waits or speaker.differs(machine_of(session))
 
     def _links(self) -> Mapping[str, Link]:
         return self._context.transport.links() if self._context.transport is not None else {}

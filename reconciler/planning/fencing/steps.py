@@ -377,7 +377,7 @@ def _makes_room(facts: FenceFacts, record: FenceRecord) -> Fence | bool:
 
 def rebooted(facts: FenceFacts, record: FenceRecord) -> bool:
     """Whether the very machine that was fenced runs another kernel by now: nothing of the old one is left."""
-    return facts.session is not None and machine_of(facts.session).follows(machine_of(record))
+    return machine_of(facts.session).follows(machine_of(record))
 
 
 def _settled(facts: FenceFacts, record: FenceRecord) -> bool:

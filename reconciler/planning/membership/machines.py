@@ -119,9 +119,9 @@ def taken(new: Newcomer, session: Session | None, member: Member | None) -> Barr
     )
 
 
-def machine_of(record: Session | FenceRecord) -> Machine:
-    """The host that a session is, or was, of, or that a fencing is about."""
-    return Machine(boot_id=record.boot_id, machine_id=record.machine_id)
+def machine_of(record: Session | FenceRecord | None) -> Machine:
+    """The host that a session is, or was, of, or that a fencing is about; not known without a record."""
+    return Machine() if record is None else Machine(boot_id=record.boot_id, machine_id=record.machine_id)
 
 
 def maker_of(claim: Claim) -> Machine:
@@ -133,13 +133,13 @@ def claimant(claim: Claim, node: str, session: Session | None) -> Machine:
     """The host on which `node` holds the claim. What the claim does not note, the node's session tells."""
     if claim.node == node and claim.machine:
         return maker_of(claim)
-    return machine_of(session) if session is not None else Machine()
+    return machine_of(session)
 
 
 def accused(node: str, session: Session | None, claims: Mapping[str, Claim]) -> Machine:
     """Which host must be proven down, before the VMs of `node` start elsewhere: that of its session, unless
     all of them were claimed by another one that had the name. `claims`: of all VMs."""
-    now = machine_of(session) if session is not None else Machine()
+    now = machine_of(session)
     owners = [
         claimant(claim, node, session) for _, claim in sorted(claims.items()) if node in hosts_of(claim)
     ]
