@@ -136,7 +136,10 @@ def images_on(fsid: str, claims: Iterable[Claim], pools: Mapping[str, str]) -> f
 def missing_words(needs: Iterable[Need], record: FenceRecord, alive: frozenset[str]) -> str:
     """What lacks a proof, and why one that was given does not count."""
     wanted = frozenset(needs)
-    words = ", ".join(sorted(need.words() for need in wanted))
+    # A claim holds a file of a pool by its name and by its identity, whose id tells a person nothing.
+    pools = {need for need in wanted if need.other.startswith("pool ")}
+    ids = {need for need in wanted - pools if need.other and not need.other.startswith(("block/", "network"))}
+    words = ", ".join(sorted(need.words() for need in (wanted - ids if len(ids) <= len(pools) else wanted)))
     void = [proof for proof in record.host_proofs if not counts(proof, record, alive)]
     if void:
         return f"waiting for a proof for {words}: the host was said to be down, and shows signs of life"

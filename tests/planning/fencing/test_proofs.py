@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from reconciler.planning.fencing.proofs import Need, unproven, vouched
+import pytest
+
+from reconciler.planning.fencing.proofs import Need, missing_words, needs_of, unproven, vouched
 from reconciler.planning.membership.machines import Machine
 from reconciler.resources.fencing import FenceCause, FenceRecord, PoweredOff
 from reconciler.resources.membership import Heartbeat
@@ -60,3 +62,16 @@ def test_a_later_boot_speaks_once_it_has_the_session_and_only_on_the_same_machin
         (replace(HOST, machine_id=""), replace(later, machine_id="")),
     ):
         assert vouched(said, host, now, {"web": WEB}, {"web": 1}) == frozenset()
+
+
+@pytest.mark.parametrize(
+    ("more", "words"),
+    [
+        ((), "the storage pool files"),
+        (("block/wwn-1",), "the storage block/wwn-1, the storage pool files"),
+        (("9c1f/5",), "the storage 070a, the storage 9c1f, the storage pool files"),
+    ],
+)
+def test_a_directory_pool_is_named_once_and_no_other_storage_is_left_out(more, words) -> None:
+    needs = needs_of(replace(WEB, disks=("name/files/web.root", "070a/12", *more)), {})
+    assert missing_words(needs, OFF, frozenset()) == f"waiting for a proof that r1 is cut off from {words}"
