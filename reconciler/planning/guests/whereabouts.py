@@ -147,12 +147,13 @@ def find(vms: Sequence[Running], nodes: Nodes) -> Found:
         owner = vm.claim.node if vm.claim is not None else ""
         if owner or len(strays) > 1:
             # A copy that stands still may be arriving, by a migration that is none of vcl's.
-            running = {node for node, stray in strays.items() if stray.runs}
-            places = sorted({*running, *([owner] if owner else [])})
+            places = {node: stray.uid for node, stray in strays.items() if stray.runs}
+            if owner and vm.claim is not None:
+                places.setdefault(owner, vm.claim.uid)
             if len(places) > 1:
                 twice[vm.name] = _twice(vm.name, places, owner)
             if not owner:
-                held[vm.name] = _twice(vm.name, sorted(strays), owner)
+                held[vm.name] = _twice(vm.name, {node: stray.uid for node, stray in strays.items()})
             continue
         node, stray = next(iter(strays.items()))
         if stray.uid != vm.uid and vm.claim is not None:
@@ -173,10 +174,14 @@ def _on_ceph(stray: Stray) -> bool:
     return bool(stray.images) and all(RbdName.parse(path) for path in stray.images)
 
 
-def _twice(name: str, places: Sequence[str], owner: str) -> str:
+def _twice(name: str, places: Mapping[str, str], owner: str = "") -> str:
+    """`places`: by node, the uid of what is there."""
     record = f"; the record names {owner}" if owner else ""
+    what, which, where = "it runs", "copy", sorted(places)
+    if len(set(places.values()) - {""}) > 1:
+        what, which, where = "different VMs of this name run", "one", [f"{n} ({places[n]})" for n in where]
     return (
-        f"it runs on node {' and on node '.join(places)}{record}. Nothing is done to either copy: look at "
+        f"{what} on node {' and on node '.join(where)}{record}. Nothing is done to either {which}: look at "
         f"both, and end the one that is not needed with `virsh destroy {name}` on its host"
     )
 
@@ -194,7 +199,9 @@ def elsewhere(vm: Missed, nodes: Nodes, me: str) -> str:
     strays = {node: stray for node, stray in nodes.strays(vm.name).items() if node != me}
     for node, stray in strays.items():
         if vm.here:
-            return _twice(vm.name, sorted((me, *strays)), "")
+            return _twice(
+                vm.name, {me: ""} | {node: each.uid for node, each in nodes.strays(vm.name).items()}
+            )
         if stray.uid != vm.uid and vm.claim is not None:
             return _earlier(stray, node)
         return f"it runs on node {node}, as that node says, and is taken over there"

@@ -87,6 +87,16 @@ def test_two_copies_are_a_persons_to_decide_and_an_arriving_one_is_none() -> Non
     assert "the record names r1" in find([owned], nodes(r2=said(11, stray()))).twice["web"]
 
 
+def test_another_vm_of_the_name_is_not_called_a_copy() -> None:
+    owned = Running(name="web", uid="u1", claim=Claim(node="r1", uid="u1"))
+    words = "different VMs of this name run on node r1 (u1) and on node r2 (u2)"
+    assert find([owned], nodes(r2=said(11, stray("u2")))).twice["web"].startswith(words)
+    both = nodes(r1=said(11, stray()), r2=said(11, stray("u2")))
+    assert elsewhere(Missed(name="web", uid="u1", here=True), both, "r1").startswith(words)
+    copies = nodes(r1=said(11, stray()), r2=said(11, stray()))
+    assert find([Running(name="web", uid="new")], copies).held["web"].startswith("it runs on node r1 and on")
+
+
 def test_a_run_that_ended_without_a_reason_is_asked_about_until_all_that_are_heard_have_looked() -> None:
     vm = Missed(name="web", uid="u1", claim=Claim(uid="u1", exit=ExitReason.VANISHED), revision=20)
     assert "asking node r2, r3" in elsewhere(vm, nodes(r1=said(9), r2=said(9), r3=said(9)), "r1")

@@ -35,7 +35,7 @@ def test_of_what_runs_twice_they_end_another_vm_of_the_name_and_never_a_copy(sam
         other = min(set(NODES) - {site.owner()})
         second = replace(guest, node=other, uid=guest.uid if same else "later", writable=())
         by_hand._put(site.cluster, other, second)
-        world.run_until(lambda: world.log.said("it runs on node"), 60.0, "it is told")
+        world.run_until(lambda: world.log.said("Nothing is done to either"), 60.0, "it is told")
         world.run_for(3.0)
         Answers(site.cluster, Random(0), print, choose=True).end_namesakes()
         assert (site.alive_on(site.owner()), site.alive_on(other)) == (True, same)
