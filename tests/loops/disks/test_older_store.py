@@ -115,6 +115,22 @@ def test_an_image_is_not_plugged_into_another_guest_beside_one_without_a_record(
     people.says("db", "VM later writes to it on node")
 
 
+@pytest.mark.parametrize("size", ["1Gi", "2Gi"], ids=["as it is", "to be grown"])
+def test_a_start_that_has_waited_for_a_host_heeds_what_that_says_at_last(people: People, size: str) -> None:
+    backup, before = people.world.storage.cluster.backup(), people.files.get(FILE).size
+    people.save("later", vm("later", WEBS))
+    people.runs("later", FILE)
+    home = load(Claim, people.stored(keys.claim("later"))).node
+    edit_while_all_are_off(people, later=None, web=vm("web", ROOT.replace("1Gi", size), runStrategy="Always"))
+    people.put_back(backup, but=home)
+    people.says("web", f"it may run on {home}, not heard since")
+    people.world.node(home).start()
+    people.world.run_for(30.0)
+    assert (people.disks("later"), people.disks("web")) == ((FILE,), ())
+    assert people.files.get(FILE).size == before
+    people.says("web", f"VM later writes to it on node {home}")
+
+
 @pytest.mark.parametrize("restarted", [False, True], ids=["plugged in", "got at a later start"])
 def test_a_file_that_a_guest_has_got_since_is_nobody_elses(people: People, restarted: bool) -> None:
     """The older store has the guest, on its host, with a claim that lacks the file."""

@@ -52,6 +52,8 @@ log = logging.getLogger(__name__)
 
 THAW_AGAIN = 5.0
 """Seconds between two tries to let a guest's file systems go on."""
+_TAKING = (Step.CLAIM, Step.PROVISION, Step.EXTEND, Step.CREATE)
+"""What holds, changes or opens the images that were found for a start."""
 
 
 class Actions:
@@ -78,6 +80,10 @@ class Actions:
 
     async def run(self, job: Job, decision: Decision) -> None:
         """Do the step. Raises VclError; ConflictError means: look again."""
+        prepared = job.state.memory.prepared
+        if decision.step in _TAKING and prepared is not None:
+            # Not with the look at its disks: a start waits after that for nodes to say what runs on them.
+            await refuse_written(self._context, prepared.identities, job.name)
         match decision.step:
             case Step.PREPARE:
                 await self._prepare(job)
@@ -131,7 +137,6 @@ class Actions:
         look = await self._disks.look(job.record, job.vm)
         former = job.view.claim.former_clients if job.view.claim is not None else ()
         await self._clients.refuse_held(look.prepared.identities, {*former, *self._clients.departed()})
-        await refuse_written(self._context, look.prepared.identities, job.name)
         job.state.notes = look.notes
         job.state.definition = look.definition
         job.state.memory = replace(job.state.memory, prepared=look.prepared)
