@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.identities import identity_of, with_former
@@ -33,12 +33,13 @@ from reconciler.planning.disks.preparing import (
 )
 from reconciler.planning.disks.shared_pools import require_same
 from reconciler.planning.guests.view import Prepared
+from reconciler.planning.guests.whereabouts import TO_HEAR, unheard
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.snapshots import SnapshotPool
 from reconciler.resources import keys
 from reconciler.resources.devices import device_key
 from reconciler.resources.domains import AttachedDisk, Definition, StartRequest
-from reconciler.resources.errors import AlreadyExists, ImageMissing
+from reconciler.resources.errors import AlreadyExists, ImageInUse, ImageMissing
 from reconciler.resources.images import CloneOf, Holder, ImageInfo, RbdIdentity, RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
@@ -142,22 +143,49 @@ class DiskWork:
 
             await self._make_one(record, item, share)
 
-    async def record_volumes(self, record: SpecRecord, vm: VirtualMachineSpec) -> Mapping[str, bytes]:
+    async def record_volumes(
+        self, record: SpecRecord, vm: VirtualMachineSpec, has: Collection[str] | None = None
+    ) -> Mapping[str, bytes]:
         """The store records that say that these images exist, and whose disks they are (SAFETY rules 18, 21),
-        for those that changed."""
-        return await self.volumes_of(record, self._all(record.metadata.name, vm))
+        for those that changed. `has`: what a guest that is taken over writes to: these are recorded anew, and
+        none that only its manifest names."""
+        return await self.volumes_of(record, self._all(record.metadata.name, vm), has)
 
-    async def volumes_of(self, record: SpecRecord, disks: Iterable[Disk]) -> Mapping[str, bytes]:
+    async def volumes_of(
+        self, record: SpecRecord, disks: Iterable[Disk], has: Collection[str] | None = None
+    ) -> Mapping[str, bytes]:
         """As `record_volumes`, of some disks."""
         puts: dict[str, bytes] = {}
         for disk in disks:
             pool, image = self._place(record.metadata.name, disk)
             info = await self._backend(pool).inspect(image, timeout=self._context.deadlines.disk)
-            if info is not None:
+            if info is not None and (has is None or disk.read_only or info.identity in has):
                 parent = await self._parent(pool, info)
                 placing = Placing(record, disk.name, pool, image, parent, disk.read_only, disk.iso)
-                puts |= self.records.found(placing, info)
+                puts |= self.records.found(placing, info, anew=has is not None)
         return puts
+
+    async def refuse_unheard(
+        self, record: SpecRecord, vm: VirtualMachineSpec, only: Disk | None = None
+    ) -> None:
+        """Raises ImageInUse for a file that is older than what the store knows, while a node has not said
+        what its guests write to; DiskError."""
+        whereabouts, name = self._context.whereabouts, record.metadata.name
+        silent = ", ".join(unheard(whereabouts.nodes())) if whereabouts is not None else ""
+        if not silent:
+            return
+        for disk in self._all(name, vm) if only is None else (only,):
+            pool, image = self._place(name, disk)
+            backend = self._backend(pool)
+            shown = backend.network is not None or self.records.only_node(pool)
+            if shown or disk.read_only or self.records.is_recent(Placing(record, disk.name, pool, image)):
+                continue
+            if await backend.inspect(image, timeout=self._context.deadlines.disk) is not None:
+                raise ImageInUse(
+                    f"disk '{disk.name}': {pool}/{image} is older than what the store knows, and a guest on "
+                    f"{silent}, not heard since, may write to it",
+                    cure=TO_HEAR,
+                )
 
     async def _parent(self, pool: str, info: ImageInfo) -> str:
         """The identity of the file that an image is built on; RBD keeps its own account of that."""

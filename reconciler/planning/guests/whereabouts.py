@@ -20,6 +20,11 @@ from reconciler.resources.records import Binding, Claim
 
 MAY_GO_ON = frozenset({ExitReason.MIGRATED, ExitReason.VANISHED})
 """How a run ends on a host while the guest runs on another, or may."""
+TO_HEAR = (
+    "start vcld there; once that host is surely off: `vcl node confirm-down`, or `vcl delete node` if it is "
+    "gone for good"
+)
+"""The cure for a node that was not heard."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -279,8 +284,4 @@ def unseen(
         why = "it has no disk that all nodes see"
     else:
         return ""
-    names = ", ".join(silent)
-    return (
-        f"{why}, and it may run on {names}, not heard since: start vcld there; once that host is surely off: "
-        "`vcl node confirm-down`, or `vcl delete node` if it is gone for good"
-    )
+    return f"{why}, and it may run on {', '.join(silent)}, not heard since: {TO_HEAR}"

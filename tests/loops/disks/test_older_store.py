@@ -11,6 +11,7 @@ from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, SpecRecord, load
 from reconciler.sim.guests.guests import Faults
+from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.verbs import ask_where_it_is
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, pool, vm
@@ -129,6 +130,57 @@ def test_a_start_that_has_waited_for_a_host_heeds_what_that_says_at_last(people:
     assert (people.disks("later"), people.disks("web")) == ((FILE,), ())
     assert people.files.get(FILE).size == before
     people.says("web", f"VM later writes to it on node {home}")
+
+
+@pytest.mark.parametrize("restarted", [False, True], ids=["plugged in", "at a later start"])
+def test_no_guest_gets_an_old_file_while_a_host_is_not_heard(people: People, restarted: bool) -> None:
+    """One that is taken over does get a new one, and starts again on its own."""
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    people.save("db", vm("db", ROOT, runStrategy="Halted"), wait=10.0)
+    backup = people.world.storage.cluster.backup()
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    people.save("later", vm("later", WEBS))
+    people.runs("later", FILE)
+    home = load(Claim, people.stored(keys.claim("later"))).node
+    assert home != load(Claim, people.stored(keys.claim("db"))).node
+    people.put_back(backup, but=home)
+    here = min(people.cluster.hosts.keys() - {home})
+
+    def db_gets(*more: str) -> None:
+        for strategy in ("Halted", "Always")[not restarted :]:
+            people.cluster.save(here, "db.yaml", vm("db", ROOT, *more, runStrategy=strategy).encode())
+            people.world.run_for(20.0)
+
+    log = "{name: log, size: 1Gi, pool: files}"
+    db_gets(log)
+    assert people.disks("db") == (DB, "/files/db.log.raw")
+    db_gets(log, WEBS.replace("name: root", "name: data"))
+    assert FILE not in people.disks("db")
+    people.says("db", f"a guest on {home}, not heard since, may write to it")
+    by_hand.destroy(people.cluster, "later")
+    people.cluster.save(here, "later.yaml", None)
+    people.cluster.save(home, "later.yaml", None)
+    people.world.node(home).start()
+    people.world.run_for(120.0)
+    assert FILE in people.disks("db")
+
+
+def test_a_file_that_only_the_manifest_of_a_guest_names_is_not_taken_over_with_it(people: People) -> None:
+    backup, data = people.world.storage.cluster.backup(), WEBS.replace("name: root", "name: data")
+    people.save("later", vm("later", WEBS))
+    people.runs("later", FILE)
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    people.save("db", vm("db", ROOT, data))
+    home, here = (load(Claim, people.stored(keys.claim(name))).node for name in ("later", "db"))
+    people.put_back(backup, but=home)
+    for strategy in ("Halted", "Always"):
+        people.cluster.save(here, "db.yaml", vm("db", ROOT, data, runStrategy=strategy).encode())
+        people.world.run_for(20.0)
+    assert (people.disks("later"), people.disks("db")) == ((FILE,), ())
+    people.says("db", f"a guest on {home}, not heard since, may write to it")
 
 
 @pytest.mark.parametrize("restarted", [False, True], ids=["plugged in", "got at a later start"])

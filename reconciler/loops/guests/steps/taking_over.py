@@ -62,7 +62,7 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
         },
         puts={
             **disk_claims(context, job, claim.disks),
-            **await disks.record_volumes(record, vm),
+            **await disks.record_volumes(record, vm, has),
             **_pin(context, job, record, domain),
             **_recorded(context, job.name),
         },
