@@ -34,12 +34,12 @@ class Caretakers:
         self._ask(self._random.choice(names), verb, names, back)
 
     def _open(self, names: list[str]) -> None:
-        """All nodes take VMs again; asked until all agree, since the store may be away."""
+        """All nodes take VMs again. For ever: the store may be away, or an older one be put back."""
         for name in names:
-            for verb in (NodeVerb.MAINTENANCE_OFF, NodeVerb.UNCORDON):
-                self._ask(name, verb, names, False)
-        if any(stored(self._cluster, keys.intent(Kind.NODE, name)) is not None for name in names):
-            self._cluster.world.schedule.call_later(1.0, self._open, names)
+            if stored(self._cluster, keys.intent(Kind.NODE, name)) is not None:
+                for verb in (NodeVerb.MAINTENANCE_OFF, NodeVerb.UNCORDON):
+                    self._ask(name, verb, names, False)
+        self._cluster.world.schedule.call_later(1.0, self._open, names)
 
     def _ask(self, node: str, verb: NodeVerb, on: list[str], bring_back: bool) -> None:
         ends = verb in (NodeVerb.UNCORDON, NodeVerb.MAINTENANCE_OFF)

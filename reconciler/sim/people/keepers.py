@@ -58,12 +58,10 @@ class Keepers:
         ask_where_it_is(self._cluster, self._on(), vm, f"vcl snapshot rollback {vm}", oldest)
 
     def _start(self) -> None:
-        """Asked until all are to run: the store may be away."""
-        stopped = [vm for vm in VMS if self._is_stopped(vm)]
-        for vm in stopped:
+        """For ever: the store may be away, or an older one be put back."""
+        for vm in filter(self._is_stopped, VMS):
             ask_of_vm(self._cluster, self._on(), Verb.START, vm)
-        if stopped:
-            self._cluster.world.schedule.call_later(1.0, self._start)
+        self._cluster.world.schedule.call_later(1.0, self._start)
 
     def _is_stopped(self, vm: str) -> bool:
         value = stored(self._cluster, keys.intent(Kind.VIRTUAL_MACHINE, vm))

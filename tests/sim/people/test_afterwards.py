@@ -1,0 +1,35 @@
+"""What people have stopped or closed they open again, also when an older store brings it back later."""
+
+from __future__ import annotations
+
+import pytest
+
+from reconciler.planning.guests.intents import Verb
+from reconciler.planning.power.node_intents import NodeVerb
+from reconciler.resources import keys
+from reconciler.resources.kinds import Kind
+from reconciler.sim.people.caretakers import Caretakers
+from reconciler.sim.people.keepers import Keepers
+from reconciler.sim.scenarios.expect import running, stored
+from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm
+from reconciler.sim.scenarios.writing import virtual_machine
+from reconciler.sim.world import Agenda, World
+from tests.sim.site.site import Site
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_stop_and_a_cordon_that_turn_up_after_the_last_fault_are_taken_back() -> None:
+    with World(seed=3) as world:
+        cluster, agenda = Site(world).started().cluster, Agenda(1.0)
+        cluster.save("r1", "a.yaml", virtual_machine("a", disk="1Gi"))
+        Keepers(cluster, 3).begin(agenda, 1e9)
+        Caretakers(cluster, 3).begin(agenda, 1e9)
+        world.run_for(10.0)
+        ask_of_vm(cluster, "r1", Verb.STOP, "a")
+        ask_of_node(cluster, "r1", NodeVerb.CORDON, "r2")
+        world.run_for(20.0)
+        assert world.log.said("vcl start a")
+        assert running(cluster, "a")
+        assert world.log.said("vcl cordon r2")
+        assert stored(cluster, keys.intent(Kind.NODE, "r2")) is None
