@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from reconciler.loops.disks.identities import files_of_pools, identity_of
+from reconciler.loops.disks.past import look
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.purging import clones_of
+from reconciler.planning.guests.whereabouts import TO_HEAR, unheard
 from reconciler.resources import keys
 from reconciler.resources.errors import HasClones, ImageInUse
-from reconciler.resources.places import BaseRecord
+from reconciler.resources.kinds import Kind
+from reconciler.resources.places import BaseRecord, DiskPlace
 from reconciler.resources.records import DiskClaim, load
 
 
@@ -53,6 +56,28 @@ async def refuse_written(context: NodeContext, identities: Collection[str], vm: 
                     f"VM {stray.name} writes to it on node {node}, as that node says, without a record",
                     cure=f"it is taken over soon; else end it there: `virsh shutdown {stray.name}`",
                 )
+
+
+async def refuse_unheard(context: NodeContext, vm: str, disk: str, pool: str, image: str) -> None:
+    """Raises ImageInUse for a file of a shared pool while a node has not said what its guests write to,
+    unless it was made, or held for a guest, since the store was made or put back. Raises DiskError."""
+    views, spec = context.views, context.pools.specs().get(pool)
+    if context.whereabouts is None or spec is None or spec.directory is None or not spec.directory.shared:
+        return
+    nodes, record = context.whereabouts.nodes(), views.spec_record(Kind.VIRTUAL_MACHINE, vm)
+    silent = ", ".join(unheard(nodes))
+    if not silent or nodes.learning is None or record is None:
+        return
+    key = keys.place(record.metadata.uid, disk)
+    place = views.record(key, DiskPlace)
+    being_made = place is not None and (place.pool, place.image, place.identity) == (pool, image, "")
+    known = views.cache.revision_of(key if being_made else keys.volume(pool, image))
+    if known <= nodes.learning.since and await look(context, pool, image) is not None:
+        raise ImageInUse(
+            f"disk '{disk}': {pool}/{image} is older than what the store knows, and a guest on {silent}, not "
+            "heard since, may write to it",
+            cure=TO_HEAR,
+        )
 
 
 async def _files(context: NodeContext, paths: Iterable[str], node: str) -> set[str]:

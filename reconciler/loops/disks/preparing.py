@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.identities import identity_of, with_former
-from reconciler.loops.disks.image_holders import refuse_written
+from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.past import past_of
 from reconciler.loops.disks.quiet import Quiet
@@ -33,13 +33,12 @@ from reconciler.planning.disks.preparing import (
 )
 from reconciler.planning.disks.shared_pools import require_same
 from reconciler.planning.guests.view import Prepared
-from reconciler.planning.guests.whereabouts import TO_HEAR, unheard
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.snapshots import SnapshotPool
 from reconciler.resources import keys
 from reconciler.resources.devices import device_key
 from reconciler.resources.domains import AttachedDisk, Definition, StartRequest
-from reconciler.resources.errors import AlreadyExists, ImageInUse, ImageMissing
+from reconciler.resources.errors import AlreadyExists, ImageMissing
 from reconciler.resources.images import CloneOf, Holder, ImageInfo, RbdIdentity, RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
@@ -165,27 +164,11 @@ class DiskWork:
                 puts |= self.records.found(placing, info, anew=has is not None)
         return puts
 
-    async def refuse_unheard(
-        self, record: SpecRecord, vm: VirtualMachineSpec, only: Disk | None = None
-    ) -> None:
-        """Raises ImageInUse for a file that is older than what the store knows, while a node has not said
-        what its guests write to; DiskError."""
-        whereabouts, name = self._context.whereabouts, record.metadata.name
-        silent = ", ".join(unheard(whereabouts.nodes())) if whereabouts is not None else ""
-        if not silent:
-            return
+    async def refuse_unheard(self, name: str, vm: VirtualMachineSpec, only: Disk | None = None) -> None:
+        """Raises ImageInUse when a guest on a host that was not heard may write to one of its files."""
         for disk in self._all(name, vm) if only is None else (only,):
-            pool, image = self._place(name, disk)
-            backend = self._backend(pool)
-            shown = backend.network is not None or self.records.only_node(pool)
-            if shown or disk.read_only or self.records.is_recent(Placing(record, disk.name, pool, image)):
-                continue
-            if await backend.inspect(image, timeout=self._context.deadlines.disk) is not None:
-                raise ImageInUse(
-                    f"disk '{disk.name}': {pool}/{image} is older than what the store knows, and a guest on "
-                    f"{silent}, not heard since, may write to it",
-                    cure=TO_HEAR,
-                )
+            if not disk.read_only:
+                await refuse_unheard(self._context, name, disk.name, *self._place(name, disk))
 
     async def _parent(self, pool: str, info: ImageInfo) -> str:
         """The identity of the file that an image is built on; RBD keeps its own account of that."""

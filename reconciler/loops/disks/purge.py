@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.identities import with_former
-from reconciler.loops.disks.image_holders import refuse_written
+from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.past import look
 from reconciler.loops.disks.vm_disks import disks_of
@@ -125,6 +125,8 @@ class Purge:
         known = place or volume
         if not why and known is not None and await self._is_another(meta.name, info, known.identity):
             why = ANOTHER
+        if not why:
+            await refuse_unheard(context, meta.name, disk.name, pool, name)
         return _Image(pool=pool, name=name, info=info, volume=volume, why=why)
 
     async def _is_another(self, vm: str, info: ImageInfo, recorded: str) -> bool:

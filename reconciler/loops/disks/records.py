@@ -18,7 +18,6 @@ from reconciler.loops.store.writer import conflicts
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, ImageInUse
 from reconciler.resources.images import ImageInfo
-from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import BaseRecord, Built, DiskPlace
 from reconciler.resources.records import SpecRecord, VolumeRecord, dump
@@ -99,17 +98,8 @@ class DiskRecords:
         known = self._context.views.record(keys.base(identity), BaseRecord)
         return tuple(each for each in known.clones if each != built) if known is not None else ()
 
-    def is_recent(self, placing: Placing) -> bool:
-        """Whether the image was made, or held for a guest, since the store was made or put back."""
-        views, key = self._context.views, keys.place(placing.record.metadata.uid, placing.disk)
-        since, place = (views.record(LEARNT, Learning) or Learning()).since, views.record(key, DiskPlace)
-        here = place is not None and (place.pool, place.image) == (placing.pool, placing.image)
-        being_made = here and place is not None and not place.identity
-        volume = keys.volume(placing.pool, placing.image)
-        return views.cache.revision_of(key if being_made else volume) > since
-
     def found(self, placing: Placing, info: ImageInfo, *, anew: bool = False) -> Mapping[str, bytes]:
-        """The records of an image that is there, as far as they change; `anew`: so that it `is_recent`."""
+        """The records of an image that is there, as far as they change; `anew`: see `refuse_unheard`."""
         context, meta = self._context, placing.record.metadata
         now, node = context.clock.wall(), self.only_node(placing.pool)
         puts: dict[str, bytes] = {}

@@ -7,7 +7,7 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from reconciler.loops.disks.image_holders import refuse_written
+from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.vm_disks import images_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.snapshots.gathering import Gathered, VmImage, gather
@@ -84,7 +84,7 @@ class SnapshotImages:
         found = await self._seen(images)
         return [key for info in found for key in (info.identity, info.linked) if key]
 
-    async def require_off(self, vm: str, identities: Sequence[str]) -> None:
+    async def require_off(self, vm: str, images: tuple[Kept, ...], identities: Sequence[str]) -> None:
         """Of a VM whose claim is empty, while these images are held: a guest that an older store does not
         know may run on them, also as another VM. Raises ConflictError, ImageInUse."""
         whereabouts = self._context.whereabouts
@@ -93,6 +93,8 @@ class SnapshotImages:
                 f"virtualmachine '{vm}' may write to its disks: {why}", cure="try again later"
             )
         await refuse_written(self._context, identities)
+        for kept in images:
+            await refuse_unheard(self._context, vm, kept.image.disk, kept.image.pool, kept.image.image)
 
     async def reverting(self, images: tuple[Kept, ...]) -> str:
         """The snapshot that one of them is to become again. Raises DiskError."""

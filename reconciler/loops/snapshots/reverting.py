@@ -57,7 +57,7 @@ class Reverting:
         identities = await self._images.identities(images)
         unbuilt = {keys.base(identity): 0 for identity in identities}
         async with self._operations.holding(vm, identities, compares=unbuilt):
-            await self._images.require_off(vm, identities)
+            await self._images.require_off(vm, images, identities)
             await self._clients.clear(identities, claim.former_clients if claim is not None else ())
             if safety:
                 wanted = Wanted(vm=vm, name=safety)

@@ -85,7 +85,7 @@ class Taking:
             return
         identities = await self._images.identities(images)
         async with self._operations.holding(wanted.vm, identities):
-            await self._images.require_off(wanted.vm, identities)
+            await self._images.require_off(wanted.vm, images, identities)
             await self.take_held(wanted, images, progress)
 
     async def take_held(

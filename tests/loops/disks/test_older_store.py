@@ -176,10 +176,36 @@ def test_a_file_that_only_the_manifest_of_a_guest_names_is_not_taken_over_with_i
     people.save("db", vm("db", ROOT, data))
     home, here = (load(Claim, people.stored(keys.claim(name))).node for name in ("later", "db"))
     people.put_back(backup, but=home)
-    for strategy in ("Halted", "Always"):
-        people.cluster.save(here, "db.yaml", vm("db", ROOT, data, runStrategy=strategy).encode())
-        people.world.run_for(20.0)
+    people.cluster.save(here, "db.yaml", vm("db", ROOT, data, runStrategy="Halted").encode())
+    people.world.run_for(20.0)
+    ask_where_it_is(people.cluster, here, "db", "create", lambda at: at.snapshots.take("db", "s"))
+    people.world.run_for(20.0)
+    assert people.world.log.said(f"create on {here}: disk 'data': files/web.root is older than")
+    people.cluster.save(here, "db.yaml", vm("db", ROOT, data).encode())
+    people.says("db", f"a guest on {home}, not heard since, may write to it")
     assert (people.disks("later"), people.disks("db")) == ((FILE,), ())
+
+
+def test_a_guest_that_is_taken_over_is_not_purged_of_a_file_that_it_has_given_up(people: People) -> None:
+    """The older store says that the file was made for it."""
+    data, file = "{name: data, size: 1Gi, pool: files}", "/files/db.data.raw"
+    people.save("db", vm("db", ROOT, data))
+    people.runs("db", DB, file)
+    people.save("db", vm("db", ROOT, runStrategy="Halted"), wait=10.0)
+    backup = people.world.storage.cluster.backup()
+    people.save("later", vm("later", "{name: root, pool: files, image: db.data}"))
+    people.runs("later", file)
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    home, here = (load(Claim, people.stored(keys.claim(name))).node for name in ("later", "db"))
+    edit_while_all_are_off(people, later=None)
+    people.put_back(backup, but=home)
+    people.cluster.save(here, "db.yaml", vm("db", ROOT, data, runStrategy="Halted").encode())
+    people.world.run_for(20.0)
+    manifests = Manifests(people.cluster.loops(here).manifests)
+    people.world.node(here).spawn(lambda ports: manifests.delete(Kind.VIRTUAL_MACHINE, "db", purge=True))
+    people.world.run_for(30.0)
+    assert (people.files.trashed, people.disks("later")) == ([], (file,))
     people.says("db", f"a guest on {home}, not heard since, may write to it")
 
 

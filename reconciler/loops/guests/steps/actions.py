@@ -84,8 +84,8 @@ class Actions:
         if decision.step in _TAKING and prepared is not None:
             # Not with the look at its disks: a start waits after that for nodes to say what runs on them.
             await refuse_written(self._context, prepared.identities, job.name)
-            if job.record is not None and job.vm is not None:
-                await self._disks.refuse_unheard(job.record, job.vm)
+            if job.vm is not None:
+                await self._disks.refuse_unheard(job.name, job.vm)
         match decision.step:
             case Step.PREPARE:
                 await self._prepare(job)

@@ -207,7 +207,7 @@ class Changes:
         if not there:
             await self._refuse_second(claim, need, shape)
             await refuse_written(self._context, need.keys, job.name)
-            await self._disks.refuse_unheard(record, vm, disk)
+            await self._disks.refuse_unheard(job.name, vm, disk)
         if claim.plugging is None or set(need.keys) - set(claim.disks):
             await self._hold(job, claim, disk, need)
             return
