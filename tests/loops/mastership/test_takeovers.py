@@ -287,12 +287,16 @@ def test_a_vm_that_has_moved_since_is_not_started_where_an_old_store_has_it(worl
     lab.starts_nothing_without(there, runs)
 
 
-@pytest.mark.parametrize("phase", [ClaimPhase.PROVISIONING, ClaimPhase.STARTING])
+@pytest.mark.parametrize(
+    ("phase", "disk"),
+    [(ClaimPhase.PROVISIONING, True), (ClaimPhase.STARTING, True), (ClaimPhase.STARTING, False)],
+)
 def test_a_start_that_an_old_store_has_half_of_is_not_finished_while_a_host_is_not_heard(
-    world: World, phase: ClaimPhase
+    world: World, phase: ClaimPhase, disk: bool
 ) -> None:
-    lab = Lab(world, *NODES)
-    lab.cluster.save("r1", "web.yaml", vm("web", "files").encode())
+    lab, text = Lab(world, *NODES), vm("web", "files")
+    text = text if disk else text.replace("disks: [{name: root, size: 1Mi, pool: files}]", "")
+    lab.cluster.save("r1", "web.yaml", text.encode())
 
     def claim() -> Claim:
         return load(Claim, lab.record(keys.claim("web")))
