@@ -27,9 +27,9 @@ def migrate(cluster: SimCluster, name: str, target: str, *, said: ExitReason = E
     # Another try to get it there, also one of vcl's, had a process of its own.
     copy = replace(guest, incarnation=f"{guest.incarnation}>{target}@{cluster.world.now:g}")
     held, arriving = replace(guest, pause=PauseReason.MIGRATION), replace(copy, pause=PauseReason.STARTING)
-    _put(cluster, source, held)
+    put(cluster, source, held)
     if target:
-        _put(cluster, target, arriving)
+        put(cluster, target, arriving)
 
     def complete() -> None:
         """Unless a host has died, or somebody has let it go on, or ended what arrives."""
@@ -37,26 +37,26 @@ def migrate(cluster: SimCluster, name: str, target: str, *, said: ExitReason = E
             give_up()
             return
         if target and arriving not in cluster.guests(target):
-            _put(cluster, source, guest)
+            put(cluster, source, guest)
             return
         if cluster.site is not None and cluster.site.sent(source, guest):
             cluster.world.schedule.call_later(STEP, complete)
             return
         if cluster.site is not None and target:
             if cluster.site.opens(target, copy):
-                _put(cluster, source, guest)
+                put(cluster, source, guest)
                 give_up()
                 return
             cluster.site.moved(guest, copy)
             for qemu in cluster.site.qemus:
                 qemu.unrecorded |= qemu.incarnation == copy.incarnation
         if target:
-            _put(cluster, target, copy)
-        _put(cluster, source, end(guest, said))
+            put(cluster, target, copy)
+        put(cluster, source, end(guest, said))
 
     def give_up() -> None:
         if target and arriving in cluster.guests(target):
-            _put(cluster, target, end(arriving, ExitReason.DESTROYED))
+            put(cluster, target, end(arriving, ExitReason.DESTROYED))
 
     cluster.world.schedule.call_later(STEP, complete)
     return copy
@@ -67,14 +67,14 @@ def resume(cluster: SimCluster, name: str) -> None:
     match _alive(cluster, name):
         case [(host, guest)]:
             cluster.world.say(f"virsh resume {name} on {host}")
-            _put(cluster, host, replace(guest, pause=PauseReason.NONE))
+            put(cluster, host, replace(guest, pause=PauseReason.NONE))
 
 
 def destroy(cluster: SimCluster, name: str, on: str = "") -> None:
     """`virsh destroy` on that host, or on every one that has the guest."""
     for host, guest in _alive(cluster, name):
         if on in ("", host):
-            _put(cluster, host, end(guest, ExitReason.DESTROYED))
+            put(cluster, host, end(guest, ExitReason.DESTROYED))
 
 
 def _alive(cluster: SimCluster, name: str) -> list[tuple[str, Guest]]:
@@ -83,7 +83,7 @@ def _alive(cluster: SimCluster, name: str) -> list[tuple[str, Guest]]:
     return [(host, guest) for host, guest in found if guest.name == name and guest.life is Life.ALIVE]
 
 
-def _put(cluster: SimCluster, host: str, guest: Guest) -> None:
+def put(cluster: SimCluster, host: str, guest: Guest) -> None:
     """It is so there, and the host's hypervisor tells the daemon that listens."""
     cluster.world.node(host).memory.setdefault("guests", MemoryShelf()).change(guest)
     loops = cluster.loops(host)

@@ -34,8 +34,22 @@ def test_of_what_runs_twice_they_end_another_vm_of_the_name_and_never_a_copy(sam
         (guest,) = site.cluster.guests(site.owner())
         other = min(set(NODES) - {site.owner()})
         second = replace(guest, node=other, uid=guest.uid if same else "later", writable=())
-        by_hand._put(site.cluster, other, second)
+        by_hand.put(site.cluster, other, second)
         world.run_until(lambda: world.log.said("Nothing is done to either"), 60.0, "it is told")
         world.run_for(3.0)
         Answers(site.cluster, Random(0), print, choose=True).end_namesakes()
         assert (site.alive_on(site.owner()), site.alive_on(other)) == (True, same)
+
+
+def test_they_end_an_earlier_vm_for_which_one_of_its_name_waits() -> None:
+    with World(seed=3) as world:
+        site = Site(world, audited=False).started()
+        (guest,) = site.cluster.guests(site.owner())
+        other = min(set(NODES) - {site.owner()})
+        by_hand.put(site.cluster, other, replace(guest, node=other, uid="earlier", writable=()))
+        world.run_for(10.0)
+        by_hand.destroy(site.cluster, "web", site.owner())
+        world.run_for(30.0)
+        assert not site.owner()
+        Answers(site.cluster, Random(0), print, choose=True).end_earlier()
+        world.run_until(site.owner, 30.0, "the later one starts")
