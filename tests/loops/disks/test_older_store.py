@@ -21,6 +21,7 @@ pytestmark = pytest.mark.slow
 FILE = "/files/web.root.raw"
 WEBS = "{name: root, pool: files, image: web.root}"
 DB = "/files/db.root.raw"
+DATA = "/files/db.data.raw"
 SPEC = keys.spec(Kind.VIRTUAL_MACHINE, "web")
 
 
@@ -35,10 +36,14 @@ def people() -> Iterator[People]:
         yield people
 
 
-def order_purge(people: People, on: str) -> None:
-    manifests = Manifests(people.cluster.loops(on).manifests)
-    people.world.node(on).spawn(lambda ports: manifests.delete(Kind.VIRTUAL_MACHINE, "web", purge=True))
-    people.world.run_until(lambda: load(SpecRecord, people.stored(SPEC)).purge, 10.0, "it is ordered")
+def home_of(people: People, name: str) -> str:
+    return load(Claim, people.stored(keys.claim(name))).node
+
+
+def order_purge(people: People, on: str, name: str = "web") -> None:
+    manifests, spec = Manifests(people.cluster.loops(on).manifests), keys.spec(Kind.VIRTUAL_MACHINE, name)
+    people.world.node(on).spawn(lambda ports: manifests.delete(Kind.VIRTUAL_MACHINE, name, purge=True))
+    people.world.run_until(lambda: load(SpecRecord, people.stored(spec)).purge, 10.0, "it is ordered")
 
 
 def edit_while_all_are_off(people: People, **files: str | None) -> None:
@@ -68,7 +73,7 @@ def test_a_purge_waits_for_a_host_that_is_not_heard_since_an_older_store(people:
     backup = people.world.storage.cluster.backup()
     people.save("web", vm("web", ROOT))
     people.runs("web", FILE)
-    home = load(Claim, people.stored(keys.claim("web"))).node
+    home = home_of(people, "web")
     people.put_back(backup, but=home)
     order_purge(people, "r2" if home == "r1" else "r1")
     people.world.run_for(60.0)
@@ -121,7 +126,7 @@ def test_a_start_that_has_waited_for_a_host_heeds_what_that_says_at_last(people:
     backup, before = people.world.storage.cluster.backup(), people.files.get(FILE).size
     people.save("later", vm("later", WEBS))
     people.runs("later", FILE)
-    home = load(Claim, people.stored(keys.claim("later"))).node
+    home = home_of(people, "later")
     edit_while_all_are_off(people, later=None, web=vm("web", ROOT.replace("1Gi", size), runStrategy="Always"))
     people.put_back(backup, but=home)
     people.says("web", f"it may run on {home}, not heard since")
@@ -143,8 +148,8 @@ def test_no_guest_gets_an_old_file_while_a_host_is_not_heard(people: People, res
     people.runs("db", DB)
     people.save("later", vm("later", WEBS))
     people.runs("later", FILE)
-    home = load(Claim, people.stored(keys.claim("later"))).node
-    assert home != load(Claim, people.stored(keys.claim("db"))).node
+    home = home_of(people, "later")
+    assert home != home_of(people, "db")
     people.put_back(backup, but=home)
     here = min(people.cluster.hosts.keys() - {home})
 
@@ -174,7 +179,7 @@ def test_a_file_that_only_the_manifest_of_a_guest_names_is_not_taken_over_with_i
     people.save("db", vm("db", ROOT))
     people.runs("db", DB)
     people.save("db", vm("db", ROOT, data))
-    home, here = (load(Claim, people.stored(keys.claim(name))).node for name in ("later", "db"))
+    home, here = home_of(people, "later"), home_of(people, "db")
     people.put_back(backup, but=home)
     people.cluster.save(here, "db.yaml", vm("db", ROOT, data, runStrategy="Halted").encode())
     people.world.run_for(20.0)
@@ -186,26 +191,41 @@ def test_a_file_that_only_the_manifest_of_a_guest_names_is_not_taken_over_with_i
     assert (people.disks("later"), people.disks("db")) == ((FILE,), ())
 
 
-def test_a_guest_that_is_taken_over_is_not_purged_of_a_file_that_it_has_given_up(people: People) -> None:
-    """The older store says that the file was made for it."""
-    data, file = "{name: data, size: 1Gi, pool: files}", "/files/db.data.raw"
+def given_up(people: People) -> tuple[str, str]:
+    """`later` writes to a file that the older store says was made for `db`, which was taken over and is off
+    with a snapshot `s`. The host of `later`, which is not heard, and that of `db`."""
+    data = "{name: data, size: 1Gi, pool: files}"
     people.save("db", vm("db", ROOT, data))
-    people.runs("db", DB, file)
+    people.runs("db", DB, DATA)
+    people.save("db", vm("db", ROOT, data, runStrategy="Halted"), wait=10.0)
+    ask_where_it_is(people.cluster, "r1", "db", "create", lambda at: at.snapshots.take("db", "s"))
+    people.world.run_for(10.0)
     people.save("db", vm("db", ROOT, runStrategy="Halted"), wait=10.0)
     backup = people.world.storage.cluster.backup()
     people.save("later", vm("later", "{name: root, pool: files, image: db.data}"))
-    people.runs("later", file)
+    people.runs("later", DATA)
     people.save("db", vm("db", ROOT))
     people.runs("db", DB)
-    home, here = (load(Claim, people.stored(keys.claim(name))).node for name in ("later", "db"))
+    home, here = home_of(people, "later"), home_of(people, "db")
     edit_while_all_are_off(people, later=None)
     people.put_back(backup, but=home)
     people.cluster.save(here, "db.yaml", vm("db", ROOT, data, runStrategy="Halted").encode())
     people.world.run_for(20.0)
-    manifests = Manifests(people.cluster.loops(here).manifests)
-    people.world.node(here).spawn(lambda ports: manifests.delete(Kind.VIRTUAL_MACHINE, "db", purge=True))
+    return home, here
+
+
+def test_a_guest_that_is_taken_over_is_not_rolled_back_on_a_file_that_it_has_given_up(people: People) -> None:
+    _, here = given_up(people)
+    ask_where_it_is(people.cluster, here, "db", "rollback", lambda at: at.snapshots.roll_back("db", "s"))
+    people.world.run_for(20.0)
+    assert people.world.log.said(f"rollback on {here}: disk 'data': files/db.data is older than")
+
+
+def test_a_guest_that_is_taken_over_is_not_purged_of_a_file_that_it_has_given_up(people: People) -> None:
+    home, here = given_up(people)
+    order_purge(people, here, "db")
     people.world.run_for(30.0)
-    assert (people.files.trashed, people.disks("later")) == ([], (file,))
+    assert (people.files.trashed, people.disks("later")) == ([], (DATA,))
     people.says("db", f"a guest on {home}, not heard since, may write to it")
 
 
@@ -246,6 +266,6 @@ def test_a_guest_is_taken_over_though_the_older_store_has_its_disk_elsewhere(peo
     edit_while_all_are_off(people, web=vm("web", "{name: system, size: 1Gi, pool: new}"))
     people.files.files.pop(FILE)
     people.put_back(backup)
-    assert load(Claim, people.stored(keys.claim("web"))).node
+    assert home_of(people, "web")
     people.delete("web", purge=False)
     assert people.disks("web") == ()
