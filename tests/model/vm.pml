@@ -21,7 +21,7 @@
 #define SESSION 1          /* a node's writes compare its session, which a fence ends: claims.commit_claim */
 #endif
 #ifndef BARRED
-#define BARRED 1           /* a node claims and starts nothing while fence/NODE is there: Actions._claim */
+#define BARRED 1           /* a node claims and starts nothing while fence/NODE is there: Starts.claim */
 #endif
 #ifndef PAUSED_FIRST
 #define PAUSED_FIRST 1     /* a domain is created paused: adapters/libvirt/guests/lifecycle */
@@ -122,12 +122,12 @@ inline settle(who) {
 
 proctype Node(byte n) {
   do
-  /* Claim: lifecycle._absent_unclaimed, Actions._claim */
+  /* Claim: lifecycle._absent_unclaimed, Starts.claim */
   :: atomic { up[n] && owner == NOBODY && bound == n && domain[n] == None && may ->
        assert(WRITERS == 0); owner = n; started = false }
-  /* Create: lifecycle._absent_claimed, Actions._create */
+  /* Create: lifecycle._absent_claimed, Starts.create */
   :: atomic { up[n] && mine && !started && bound == n && domain[n] == None && !creating[n] && may -> creating[n] = true }
-  /* Commit: lifecycle._finish_start, Actions._commit */
+  /* Commit: lifecycle._finish_start, Starts.commit */
   :: atomic { up[n] && mine && !started && domain[n] == Made && may && RECORDED ->
        started = true; known[n] = true; committed[n] = true }
   /* Resume: the same, Actions._resume; after a migration lifecycle._keep_running */

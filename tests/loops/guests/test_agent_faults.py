@@ -270,7 +270,7 @@ async def test_a_conflict_that_lasts_is_tried_less_and_less_often(node: SimNode,
         raise ConflictError("decided on an old state")
 
     with monkeypatch.context() as patch:
-        patch.setattr("reconciler.loops.guests.steps.actions.commit_claim", behind)
+        patch.setattr("reconciler.loops.guests.steps.starts.commit_claim", behind)
         await node.apply("web", SMALL)
         await asyncio.sleep(20.0)
     pauses = [later - earlier for earlier, later in pairwise(tries)]
