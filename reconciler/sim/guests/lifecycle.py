@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from xml.etree import ElementTree
 
-from reconciler.domainxml.hostdevs import host_addresses
+from reconciler.domainxml.read import DomainFacts, describe
 from reconciler.resources.changes import LiveChange, Shape
 from reconciler.resources.domains import (
     AttachedDisk,
@@ -46,7 +46,7 @@ class DummyLifecycle:
 
     async def render(self, request: StartRequest, *, timeout: float) -> Definition:
         await self._hypervisor.gate("render", timeout)
-        own = _own_devices(request)
+        own = _own(request)
         machine = request.machine or f"dummy-{request.spec.machine}-1.0"
         nvram = (request.nvram,) if request.nvram is not None else ()
         document = {
@@ -68,8 +68,8 @@ class DummyLifecycle:
             uid=request.uid,
             document=json.dumps(document, sort_keys=True),
             machine=machine,
-            writable=tuple(disk.path for disk in (*request.disks, *nvram) if not disk.read_only),
-            devices=tuple(sorted({*request.devices, *own})),
+            writable=(*(d.path for d in (*request.disks, *nvram) if not d.read_only), *own.writable),
+            devices=tuple(sorted({*request.devices, *own.addresses})),
             processor=request.processor or _common(request.processors),
         )
 
@@ -251,12 +251,10 @@ def _common(processors: Sequence[str]) -> str:
     return " ".join(sorted(set.intersection(*known))) if known else ""
 
 
-def _own_devices(request: StartRequest) -> tuple[str, ...]:
-    """Those of the host that the user's own XML names."""
-    if request.spec.domain_xml is None:
-        return ()
+def _own(request: StartRequest) -> DomainFacts:
+    """What the user's own XML brings along."""
     try:
-        return host_addresses(ElementTree.fromstring(request.spec.domain_xml))
+        return describe(ElementTree.fromstring(request.spec.domain_xml or "<domain/>"))
     except ElementTree.ParseError as error:
         message = f"'{request.name}': spec.domainXML is not well-formed: {error}"
         raise StartFailed(message, reason="InvalidDomainXML") from error
