@@ -80,6 +80,17 @@ async def refuse_unheard(context: NodeContext, vm: str, disk: str, pool: str, im
         )
 
 
+def refuse_own(context: NodeContext, paths: Collection[str]) -> None:
+    """Raises ImageInUse for the files of a domainXML while a node has not said what its guests write to: no
+    record says since when the VM has them, or which hosts see them."""
+    if paths and context.whereabouts is not None and (silent := unheard(context.whereabouts.nodes())):
+        raise ImageInUse(
+            f"the store knows nothing of {min(paths)} of its domainXML, and a guest on {', '.join(silent)}, "
+            "not heard since, may write to it",
+            cure=TO_HEAR,
+        )
+
+
 async def _files(context: NodeContext, paths: Iterable[str], node: str) -> set[str]:
     """The identities of a node's files, as far as this one sees them too."""
     if node != context.node:

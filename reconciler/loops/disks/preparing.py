@@ -7,13 +7,13 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.identities import identity_of, with_former
-from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
+from reconciler.loops.disks.image_holders import refuse_own, refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.past import past_of
 from reconciler.loops.disks.quiet import Quiet
 from reconciler.loops.disks.records import DiskRecords, Placing
 from reconciler.loops.disks.templates import Templates, backend_of
-from reconciler.loops.disks.vm_disks import disks_of
+from reconciler.loops.disks.vm_disks import disks_of, written_by_xml
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.devices import given
 from reconciler.planning.disks.preparing import (
@@ -33,6 +33,7 @@ from reconciler.planning.disks.preparing import (
 )
 from reconciler.planning.disks.shared_pools import require_same
 from reconciler.planning.guests.view import Prepared
+from reconciler.planning.guests.whereabouts import is_file
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.snapshots import SnapshotPool
 from reconciler.resources import keys
@@ -123,11 +124,12 @@ class DiskWork:
         definition = await self._render(record, vm, planned, devices)
         identities.update(device_key(self._context.node, each) for each in (*devices, *definition.devices))
         foreign = await self._foreign_writable(definition, planned)
-        own = (Attachment(what="a disk of domainXML", image=image, writes=True) for image in foreign)
+        own = (Attachment(what="a disk of domainXML", image=i, writes=True) for i in foreign.values())
         refuse_twice((*attachments, *own))
-        identities.update(foreign)
+        identities.update(foreign.values())
         held = tuple(sorted(await with_former(self._context, identities)))
-        prepared = Prepared(uid=uid, generation=generation, identities=held)
+        files = tuple(path for path in written_by_xml(vm) if path in foreign and is_file(foreign[path]))
+        prepared = Prepared(uid=uid, generation=generation, identities=held, own=files)
         return Look(prepared=prepared, definition=definition, notes=notes)
 
     async def make(
@@ -164,9 +166,16 @@ class DiskWork:
                 puts |= self.records.found(placing, info, anew=has is not None)
         return puts
 
-    async def refuse_unheard(self, name: str, vm: VirtualMachineSpec, only: Disk | None = None) -> None:
-        """Raises ImageInUse when a guest on a host that was not heard may write to one of its files."""
-        for disk in self._all(name, vm) if only is None else (only,):
+    async def refuse_start(self, name: str, vm: VirtualMachineSpec | None, prepared: Prepared) -> None:
+        """As `refuse_strays`, of all that was found for a start."""
+        await self.refuse_strays(name, prepared.identities, self._all(name, vm) if vm is not None else ())
+        refuse_own(self._context, prepared.own)
+
+    async def refuse_strays(self, name: str, identities: Collection[str], disks: Iterable[Disk]) -> None:
+        """Raises ImageInUse when a guest without a record writes to one of these images, or one on a host
+        that was not heard may."""
+        await refuse_written(self._context, identities, name)
+        for disk in disks:
             if not disk.read_only:
                 await refuse_unheard(self._context, name, disk.name, *self._place(name, disk))
 
@@ -396,10 +405,11 @@ class DiskWork:
         told = {each.processor if each is not None else "" for each in found}
         return tuple(sorted(told)) if len(found) > 1 and "" not in told else ()
 
-    async def _foreign_writable(self, definition: Definition, planned: list[_Planned]) -> list[str]:
-        """Keys of writable paths that no `disks` entry stands for: a domainXML's own, and the NVRAM."""
+    async def _foreign_writable(self, definition: Definition, planned: list[_Planned]) -> dict[str, str]:
+        """Keys by the writable paths that no `disks` entry stands for: a domainXML's own, and the NVRAM."""
         known = {item.action.info.path for item in planned if isinstance(item.action, Use)}
-        return [await identity_of(self._context, path) for path in sorted(set(definition.writable) - known)]
+        paths = sorted(set(definition.writable) - known)
+        return {path: await identity_of(self._context, path) for path in paths}
 
 
 def _names_of(info: ImageInfo) -> tuple[str, ...]:

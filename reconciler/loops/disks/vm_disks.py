@@ -53,6 +53,11 @@ async def images_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> 
     return tuple(found)
 
 
+def written_by_xml(vm: VirtualMachineSpec) -> tuple[str, ...]:
+    """The paths that its domainXML has it write to. Raises DomainXmlInvalid."""
+    return describe_xml(vm.domain_xml).writable if vm.domain_xml is not None else ()
+
+
 def _own(vm: VirtualMachineSpec) -> tuple[tuple[str, str], ...]:
     """The network disks of its domainXML: target and path."""
     if vm.domain_xml is None:

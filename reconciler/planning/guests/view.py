@@ -40,12 +40,14 @@ class Step(StrEnum):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Prepared:
     """What a look at the VM's disks gave: `identities` of its writable images, and whether some must be
-    made first (`missing`). `uid` and `generation` of the spec it was made from: it is of use to no other."""
+    made first (`missing`). `uid` and `generation` of the spec it was made from: it is of use to no other.
+    `own`: the paths outside of Ceph that only its domainXML has it write to."""
 
     uid: str
     generation: int
     identities: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
+    own: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

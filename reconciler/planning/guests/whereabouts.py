@@ -249,6 +249,11 @@ def _migrated(vm: Missed, nodes: Nodes) -> str:
     )
 
 
+def is_file(identity: str) -> bool:
+    """Whether the image is there, and outside of Ceph: nothing shows who has it open."""
+    return not identity.startswith(NAMES) and not RbdIdentity.parse(identity)
+
+
 def unseen(
     name: str,
     identities: Sequence[str],
@@ -273,10 +278,8 @@ def unseen(
         return ""
     if begun and name not in learning.vms:
         return ""
-    images = images_in(identities)
-    files = [image for image in images if not image.startswith(NAMES) and not RbdIdentity.parse(image)]
     would_show = any(image.startswith(name_key(pool, "")) for image in identities for pool in shared)
-    if files:
+    if any(map(is_file, images_in(identities))):
         why = "its disks are older than what the store knows"
     elif name in learning.vms:
         why = "it is older than the acceptance of the store"

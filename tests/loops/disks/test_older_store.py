@@ -172,6 +172,27 @@ def test_no_guest_gets_an_old_file_while_a_host_is_not_heard(people: People, res
     assert FILE in people.disks("db")
 
 
+def test_no_guest_gets_a_file_by_its_own_xml_while_a_host_is_not_heard(people: People) -> None:
+    backup = people.world.storage.cluster.backup()
+    people.save("later", vm("later", WEBS))
+    people.runs("later", FILE)
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    home, here = home_of(people, "later"), home_of(people, "db")
+    people.put_back(backup, but=home)
+    own = f"""<domain><devices><disk type='file'><source file='{FILE}'/></disk></devices></domain>"""
+    for strategy in ("Halted", "Always"):
+        people.cluster.save(here, "db.yaml", vm("db", ROOT, runStrategy=strategy, domainXML=own).encode())
+        people.world.run_for(20.0)
+    assert (people.disks("later"), people.disks("db")) == ((FILE,), ())
+    people.says("db", f"{FILE} of its domainXML", f"a guest on {home}, not heard since, may write to it")
+    by_hand.destroy(people.cluster, "later")
+    for host in (here, home):
+        people.cluster.save(host, "later.yaml", None)
+    people.world.node(home).start()
+    people.world.run_until(lambda: people.disks("db") == (DB, FILE), 300.0, "it gets the file")
+
+
 def test_a_file_that_only_the_manifest_of_a_guest_names_is_not_taken_over_with_it(people: People) -> None:
     backup, data = people.world.storage.cluster.backup(), WEBS.replace("name: root", "name: data")
     people.save("later", vm("later", WEBS))

@@ -11,7 +11,6 @@ from dataclasses import replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.access.guest_keys import GuestKeys
-from reconciler.loops.disks.image_holders import refuse_written
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.disks.purge import Purge
 from reconciler.loops.guests.steps.changes import Changes
@@ -65,9 +64,7 @@ class Actions:
         prepared = job.state.memory.prepared
         if decision.step in _TAKING and prepared is not None:
             # Not with the look at its disks: a start waits after that for nodes to say what runs on them.
-            await refuse_written(self._context, prepared.identities, job.name)
-            if job.vm is not None:
-                await self._disks.refuse_unheard(job.name, job.vm)
+            await self._disks.refuse_start(job.name, job.vm, prepared)
         match decision.step:
             case Step.PREPARE:
                 await self._starts.prepare(job)

@@ -17,7 +17,6 @@ from typing import Any
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.access.guest_keys import GuestKeys
 from reconciler.loops.disks.identities import identity_of
-from reconciler.loops.disks.image_holders import refuse_written
 from reconciler.loops.disks.preparing import DiskWork, Need
 from reconciler.loops.guests.steps.claims import Job, commit_claim, free
 from reconciler.loops.host.context import NodeContext, VmState
@@ -206,8 +205,7 @@ class Changes:
             raise ChangeRefused("until then the running guest has an empty CD drive of that name")
         if not there:
             await self._refuse_second(claim, need, shape)
-            await refuse_written(self._context, need.keys, job.name)
-            await self._disks.refuse_unheard(job.name, vm, disk)
+            await self._disks.refuse_strays(job.name, need.keys, (disk,))
         if claim.plugging is None or set(need.keys) - set(claim.disks):
             await self._hold(job, claim, disk, need)
             return
