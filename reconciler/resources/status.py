@@ -29,6 +29,10 @@ class Phase(StrEnum):
     TERMINATING = "Terminating"
 
 
+RUNS_ALREADY = "RunsAlready"
+"""Why a VM is not `Placed`, nor removed: a guest of its name runs, and cannot be taken over."""
+
+
 class ConditionType(StrEnum):
     READY = "Ready"
     PLACED = "Placed"

@@ -12,13 +12,17 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 
 from reconciler.loops.placement.context import MasterContext
+from reconciler.loops.placement.writes import placed_status
 from reconciler.loops.store.whereabouts import Whereabouts
 from reconciler.planning.guests.whereabouts import Takeover, answers
+from reconciler.planning.placement.desired import Wish
+from reconciler.planning.placement.master import VmRecords
 from reconciler.planning.placement.needs import needs_of
 from reconciler.resources import keys
 from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Binding, EventType, dump
+from reconciler.resources.status import RUNS_ALREADY
 
 log = logging.getLogger(__name__)
 
@@ -42,21 +46,23 @@ class Takeovers:
         self._twice: dict[str, float] = {}
         self._told: set[str] = set()
 
-    async def look(self, names: Iterable[str]) -> Mapping[str, str] | None:
+    async def look(self, vms: Mapping[str, VmRecords]) -> Mapping[str, str] | None:
         """Bind what runs beside the records to where it runs. By VM, why it is neither placed nor forgotten;
         None while the nodes have not said what runs on them (`waits`)."""
         whereabouts = self._context.whereabouts
         if whereabouts is None:
             return {}
-        waits = await self._learn(whereabouts, names)
+        waits = await self._learn(whereabouts, vms)
         if waits != self.waits:
             log.info("master: %s", waits or "all is known that runs")
         self.waits = waits
         if waits:
             return None
-        found = whereabouts.find(names)
+        found = whereabouts.find(vms)
         for takeover in found.takeovers:
             await self._bind(takeover)
+        for name in sorted(found.held.keys() - {takeover.vm for takeover in found.takeovers}):
+            await self._explain(vms[name], found.held[name])
         self._tell(found.twice)
         return found.held
 
@@ -102,11 +108,23 @@ class Takeovers:
         puts = {binding: dump(bound)}
         if metadata != record.metadata:
             puts[spec] = dump(replace(record, metadata=metadata))
+        else:  # the status of another uid is not shown
+            puts |= placed_status(context.views, name, takeover.node, True, reason, bound.bound)
         if await self._write({key: cache.revision_of(key) for key in (spec, binding, claim)}, puts):
             log.info("vm %s: bound to %s: %s", name, takeover.node, reason)
             context.event(
                 EventType.NORMAL, Kind.VIRTUAL_MACHINE, name, "Placed", f"on {takeover.node}: {reason}"
             )
+
+    async def _explain(self, records: VmRecords, why: str) -> None:
+        """Of one that waits to start or to go: no node speaks for a VM that is bound to none."""
+        context, name = self._context, records.metadata.name
+        waits = records.desired.wish is Wish.RUN or records.metadata.deletion_timestamp
+        if not waits or context.views.exists(keys.binding(name)):
+            return
+        puts = placed_status(context.views, name, None, False, why, context.clock.wall(), RUNS_ALREADY)
+        if puts and await self._write({keys.binding(name): 0}, puts):
+            log.info("vm %s: not placed: %s", name, why)
 
     def _tell(self, twice: Mapping[str, str]) -> None:
         now = self._context.clock.monotonic()

@@ -16,9 +16,16 @@ from reconciler.resources.status import (
 
 
 def placed_status(
-    views: Views, vm: str, node: str | None, placed: bool, message: str, now: str
+    views: Views,
+    vm: str,
+    node: str | None,
+    placed: bool,
+    message: str,
+    now: str,
+    reason: str = "Unschedulable",
 ) -> dict[str, bytes]:
-    """The put of the VM's master status, when it changed. `now`: wall-clock time."""
+    """The put of the VM's master status, when it changed. `now`: wall-clock time; `reason`: why it is not
+    placed."""
     kind = Kind.VIRTUAL_MACHINE
     record = views.spec_record(kind, vm)
     if record is None:
@@ -28,7 +35,7 @@ def placed_status(
     condition = Condition(
         type=ConditionType.PLACED,
         status=ConditionStatus.TRUE if placed else ConditionStatus.FALSE,
-        reason="Placed" if placed else "Unschedulable",
+        reason="Placed" if placed else reason,
         message=message,
         observed_generation=record.metadata.generation,
     )

@@ -194,7 +194,7 @@ def _twice(name: str, places: Mapping[str, str], owner: str = "") -> str:
 def _earlier(stray: Stray, node: str) -> str:
     return (
         f"an earlier VM of this name ({stray.uid}) still runs on node {node}, on disks of that name: shut it "
-        f"down there (`virsh shutdown {stray.name}`), and this one starts"
+        f"down there (`virsh shutdown {stray.name}`), and this one goes on"
     )
 
 

@@ -27,7 +27,7 @@ from reconciler.resources.infrastructure import Power
 from reconciler.resources.kinds import Kind
 from reconciler.resources.quantity import format_bytes, parse_bytes
 from reconciler.resources.records import Binding, Claim, ClaimPhase, Intent, Pin, SpecRecord
-from reconciler.resources.status import ConditionStatus, ConditionType, Phase
+from reconciler.resources.status import RUNS_ALREADY, ConditionStatus, ConditionType, Phase
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
 CLUSTER_NAME = "cluster"
@@ -274,7 +274,9 @@ def _message(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None, un
     """The first that has something to say, the nearest to the person first."""
     reported = str(parts.node.get("message") or "")
     if phase is Phase.TERMINATING:
-        return reported or _waiting_to_end(parts)
+        placed = merged_conditions(parts.master).get(ConditionType.PLACED, {})
+        held = str(placed.get("message") or "") if placed.get("reason") == RUNS_ALREADY else ""
+        return held or reported or _waiting_to_end(parts)
     if phase is Phase.PENDING and _word(parts.node.get("phase")) in _NEEDS_CLAIM:
         reported = ""  # how its last run ended
     said = []
@@ -288,7 +290,7 @@ def _message(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None, un
         said.append(waiting_words(parts.fence, parts.record.metadata.name, parts.claim.node))
     if parts.earlier is not None:
         said.append(f"an earlier VM of this name still has to end on node {parts.earlier.node}")
-    if _refused(parts) or (phase is Phase.PENDING and parts.binding is None):
+    if (_refused(parts) and phase is not Phase.STOPPED) or (phase is Phase.PENDING and parts.binding is None):
         said.append(str(parts.master.get("message") or ""))
     if phase is Phase.STOPPED and parts.wanted is not None and parts.claim is None:
         said.append(parts.wanted.reason)

@@ -10,7 +10,7 @@ from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, Event, SpecRecord, load
-from reconciler.resources.status import VmNodeStatus
+from reconciler.resources.status import MasterStatus, VmNodeStatus
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.expect import running, stored
@@ -72,9 +72,12 @@ class Answers:
 
     def end_earlier(self) -> None:
         """Of whatever VM, also of one that is not theirs: its wait can keep a node from being deleted."""
-        cluster, prefix = self._cluster, keys.node_status(Kind.VIRTUAL_MACHINE, "")
-        for item in cluster.world.storage.cluster.list(prefix).items:
-            if asked := EARLIER.search(load(VmNodeStatus, item.value).message):
+        cluster, kind = self._cluster, Kind.VIRTUAL_MACHINE
+        listed = cluster.world.storage.cluster.list
+        said = [load(VmNodeStatus, it.value).message for it in listed(keys.node_status(kind, "")).items]
+        said += [load(MasterStatus, it.value).message for it in listed(keys.master_status(kind, "")).items]
+        for message in said:
+            if asked := EARLIER.search(message):
                 host = cluster.host_of(asked["node"])
                 for guest in cluster.guests(host):
                     if guest.uid == asked["uid"]:

@@ -9,8 +9,10 @@ from dataclasses import replace
 import pytest
 
 from reconciler.loops.guests.intents import Intents
+from reconciler.loops.manifests.apply import Manifests
 from reconciler.loops.reports.cluster import view_of
 from reconciler.planning.guests.intents import Verb
+from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.resources.inventories import LEARNT, Inventory, Learning, Stray
@@ -25,7 +27,8 @@ from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.store import Backup, MemoryCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
-from tests.loops.people import pool
+from tests.loops.people import ROOT, People, pool
+from tests.loops.people import vm as people_vm
 
 pytestmark = pytest.mark.slow
 
@@ -539,3 +542,46 @@ def test_a_guest_that_is_where_an_old_store_has_it_is_its_own_whatever_it_was_ma
     after = lab.copies("web")[home]
     assert after.incarnation == before.incarnation
     assert (after.node, after.cluster_uid) != (before.node, before.cluster_uid)
+
+
+@pytest.mark.parametrize("deleted", [False, True], ids=["started", "deleted"])
+def test_a_vm_that_waits_for_another_of_its_name_says_so_though_it_is_on_no_node(
+    world: World, deleted: bool
+) -> None:
+    """Its last node has the last word otherwise, and that is "stopped"."""
+    people = People(world)
+    people.save("web", people_vm("web", ROOT))
+    people.runs("web", "/files/web.root.raw")
+    (guest,) = (guest for host in NODES for guest in people.cluster.guests(host))
+    people.save("web", people_vm("web", ROOT, runStrategy="Halted"), wait=10.0)
+    other = min(set(NODES) - {guest.node})
+    by_hand.put(people.cluster, other, replace(guest, node=other, uid="another", writable=()))
+    world.run_for(10.0)
+    loops = people.cluster.loops("r1")
+    if deleted:
+        manifests = Manifests(loops.manifests)
+        world.node("r1").spawn(lambda _: manifests.delete(Kind.VIRTUAL_MACHINE, "web", purge=False))
+    else:
+        people.save("web", people_vm("web", ROOT))
+    world.run_for(10.0)
+    status = merged_object(loops.cache, Kind.VIRTUAL_MACHINE, "web")["status"]
+    assert status["phase"] == ("Terminating" if deleted else "Unschedulable")
+    assert f"(another) still runs on node {other}" in status["message"]
+    by_hand.destroy(people.cluster, "web")
+    world.run_for(30.0)
+    shown = merged_object(loops.cache, Kind.VIRTUAL_MACHINE, "web")
+    if deleted:
+        assert shown is None
+    else:
+        assert (shown["status"]["phase"], shown["status"]["message"]) == ("Running", "")
+
+
+def test_a_vm_that_is_taken_over_is_placed_whatever_the_older_store_says(world: World) -> None:
+    people = People(world)
+    people.save("web", people_vm("web", ROOT, nodeSelector="{rack: none}"))
+    backup = world.storage.cluster.backup()
+    people.save("web", people_vm("web", ROOT))
+    people.runs("web", "/files/web.root.raw")
+    people.put_back(backup)
+    status = merged_object(people.cluster.loops("r1").cache, Kind.VIRTUAL_MACHINE, "web")["status"]
+    assert (status["phase"], status["message"]) == ("Running", "")

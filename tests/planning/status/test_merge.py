@@ -122,6 +122,12 @@ def test_what_is_not_to_run_and_does_not_is_stopped_and_says_how_to_start_it() -
     assert shown["intent"] == {"run": "Stop", "requested": "now"}
 
 
+def test_why_it_had_no_place_is_over_once_it_is_stopped_or_deleted() -> None:
+    refused = {keys.master_status(VM, "web"): REFUSED}
+    assert "runStrategy is Halted" in status(refused, runStrategy="Halted")["message"]
+    assert status(refused, deleted="2026-01-31T13:00:00Z")["message"] == "being removed"
+
+
 def test_a_halted_vm_says_so() -> None:
     assert "runStrategy is Halted" in status({}, runStrategy="Halted")["message"]
 
