@@ -22,6 +22,7 @@ metadata: {name: cluster}
 spec: {deletion: {graceSeconds: 0}}
 """
 """What a manifest has lost is not waited for."""
+NAMESAKE = "<domain type='qemu'><name>named</name><memory>16384</memory><os><type>hvm</type></os></domain>"
 
 
 def tpm(proof: Any, node: str) -> bytes:
@@ -120,3 +121,20 @@ def test_one_that_is_cancelled_leaves_the_guest_where_it_was(proof: Any, begun: 
         proof.until(lambda: proof.homes("stays") == [source], "the copy is gone")
     assert proof.nodes[source].qemus("stays") == pid
     proof.retire("stays")
+
+
+def test_another_guest_of_its_name_on_the_target_keeps_it_where_it_is(proof: Any) -> None:
+    source, target = proof.workers()
+    proof.run("named", source)
+    pid, there = proof.nodes[source].qemus("named"), proof.nodes[target]
+    (there.host.files / "etc/libvirt/named.xml").write_text(NAMESAKE)
+    there.virsh("create", "/etc/libvirt/named.xml")
+    try:
+        proof.nodes["r1"].vcl("migrate", "named", "--to", target)
+        assert moving.over(proof, "named") == "Failed"
+        assert "another domain called named" in moving.migration(proof, "named")["status"]["message"]
+        assert (proof.nodes[source].qemus("named"), len(there.qemus("named"))) == (pid, 1)
+    finally:
+        print(moving.migration(proof, "named").get("status"))
+        there.virsh("destroy", "named")
+    proof.retire("named")

@@ -194,11 +194,10 @@ class MigratingLifecycle(Lifecycle):
     ) -> bool:
         """Whether the Ceph configuration is here that the guest's definition names."""
         facts = _facts(given.document)
-        holder = by_name(connection, guest.name)
-        if holder is not None and holder.UUIDString() != guest.uid:
+        if _has_namesake(connection, guest):
             raise MigrationRefused(
                 f"libvirt has another domain called {guest.name} here",
-                cure=f"rename the VM, or remove that domain (virsh undefine {guest.name})",
+                cure=f"rename the VM, or end and remove that domain (virsh undefine {guest.name})",
             )
         wanted = profile.runs(facts.architecture or profile.architecture)
         if facts.virtualization != wanted:
@@ -248,6 +247,8 @@ class MigratingLifecycle(Lifecycle):
         return marked_arriving(handed_over(live, here, door.place))
 
     def _look(self, connection: libvirt.virConnect, guest: Guest) -> Look:
+        if _has_namesake(connection, guest):
+            return Look.ABSENT
         domain = _running(connection, guest)
         state, reason = domain.state()
         self.cache.forget(guest.uid)
@@ -261,6 +262,11 @@ class MigratingLifecycle(Lifecycle):
         if reason in _ARRIVING:
             return Look.INCOMING if arrived else Look.PAUSED
         return Look.READY if arrived else Look.RUNNING
+
+
+def _has_namesake(connection: libvirt.virConnect, guest: Guest) -> bool:
+    holder = by_name(connection, guest.name)
+    return holder is not None and holder.UUIDString() != guest.uid
 
 
 def _running(connection: libvirt.virConnect, guest: Guest) -> libvirt.virDomain:

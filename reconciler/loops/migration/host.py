@@ -392,7 +392,7 @@ class MigrationHost:
         try:
             look = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
             if look in (Look.ABSENT, Look.LEFT):
-                return (look if await self._is_gone(here, known) else Look.UNKNOWN), known
+                return await self._absence(here, look, known), known
             if self._context.node == here.record.source:
                 return look, known
             return look, await self._arrived(here, look, known)
@@ -400,16 +400,19 @@ class MigrationHost:
             log.info("vm %s: what is here of it is not known: %s", here.guest.name, error)
             return Look.UNKNOWN, known
 
-    async def _is_gone(self, here: _Here, known: tuple[str, ...]) -> bool:
-        """With every proof: also what its process had sent can arrive no more (rule 7)."""
+    async def _absence(self, here: _Here, look: Look, known: tuple[str, ...]) -> Look:
+        """`look`, with every proof: also what its process had sent can arrive no more (rule 7)."""
         timeout = self._context.deadlines.observe
         seen = await here.controller.lifecycle.observe(here.guest.name, uid=here.guest.uid, timeout=timeout)
-        if not isinstance(seen, Gone):
-            return False
+        if not isinstance(seen, Gone) and seen.uid == here.guest.uid:
+            return Look.UNKNOWN
+        if not isinstance(seen, Gone) and self._context.node == here.record.source:
+            # Another guest has taken its place, and may have its disks: the claim stays, and the agent tells.
+            return Look.RUNNING
         left = await self._clients.lingering(replace(here.claim, clients=known))
         if left:
             await self._clients.cut_off(left)
-        return not left
+        return Look.UNKNOWN if left else look
 
     async def _arrived(self, here: _Here, look: Look, known: tuple[str, ...]) -> tuple[str, ...]:
         """The clients of the copy that comes, or has come. A whole one has its images open."""

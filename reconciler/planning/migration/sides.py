@@ -75,7 +75,7 @@ def downtime(record: MigrationRecord, progress: Progress | None) -> float:
 def goes_on(record: MigrationRecord, node: str, seen: Observed | Gone) -> bool:
     """Whether the guest here, which has no job, is resumed before the migration has ended: this node had
     paused it for want of contact. What the hypervisor suspended waits until both hosts were looked at."""
-    if node != record.source or node in record.ends or isinstance(seen, Gone):
+    if node != record.source or node in record.ends or isinstance(seen, Gone) or seen.uid != record.uid:
         return False
     return seen.phase is DomainPhase.PAUSED and seen.pause_reason is PauseReason.ISOLATED
 

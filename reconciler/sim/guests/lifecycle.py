@@ -83,10 +83,10 @@ class DummyLifecycle:
         guest = self._hypervisor.get(name)
         if guest is not None and guest.life is Life.PENDING:
             raise ControllerUnavailable(f"the creation of '{name}' has not ended yet")
+        if uid and (other := self._hypervisor.by_uid(uid)) and other.name != name:
+            raise ControllerUnavailable(f"'{name}' is absent, but its UUID {uid} lives as '{other.name}'")
         if guest is not None and guest.life is Life.ALIVE:
             return guest.observed(self._hypervisor.now())
-        if uid and (other := self._hypervisor.by_uid(uid)):
-            raise ControllerUnavailable(f"'{name}' is absent, but its UUID {uid} lives as '{other.name}'")
         return Gone(exit=guest.exit if guest else ExitReason.UNKNOWN)
 
     async def create(self, definition: Definition, *, timeout: float) -> Observed:

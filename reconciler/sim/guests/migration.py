@@ -14,7 +14,7 @@ from reconciler.ports.migrator import HandOver
 from reconciler.resources.domains import Gone, PauseReason
 from reconciler.resources.errors import ControllerUnavailable, MigrationFailed, MigrationRefused, NotFound
 from reconciler.resources.migrations import Look, Progress
-from reconciler.sim.guests.guests import Arrival, Life, suspend
+from reconciler.sim.guests.guests import Arrival, Guest, Life, suspend
 from reconciler.sim.guests.hypervisor import DummyHypervisor
 from reconciler.sim.guests.lifecycle import DummyLifecycle
 from reconciler.sim.guests.wire import GuestWire
@@ -53,12 +53,19 @@ class DummyMigrator(DummyLifecycle):
         if guest.pause is PauseReason.NONE:
             self._hypervisor.put(suspend(guest, PauseReason.MIGRATION), "Paused")
 
+    def _has_namesake(self, guest: Who) -> bool:
+        found = self._hypervisor.get(guest.name)
+        return found is not None and found.life is Life.ALIVE and found.uid != guest.uid
+
+    def _own(self, guest: Who) -> Guest:
+        if self._has_namesake(guest):
+            raise NotFound(f"the domain '{guest.name}' is another one")
+        return self._living(guest.name)
+
     async def offer(self, guest: Who, *, timeout: float) -> str:
         """See Migrator."""
         await self._hypervisor.gate("offer", timeout)
-        found = self._living(guest.name)
-        if found.uid != guest.uid:
-            raise NotFound(f"the domain '{guest.name}' is another one")
+        found = self._own(guest)
         return json.dumps(
             {"machine": found.machine, "memory": found.memory, "incarnation": found.incarnation}
         )
@@ -67,6 +74,8 @@ class DummyMigrator(DummyLifecycle):
         """See Migrator."""
         await self._hypervisor.gate("let_in", timeout)
         json.loads(offer)
+        if self._has_namesake(guest):
+            raise MigrationRefused(f"{self._host} has another domain called {guest.name}")
         if why := self._wire.unfit.get(self._host):
             raise MigrationRefused(f"it cannot run on {self._host}: {why}")
         self._wire.let_in(self._host, guest.uid)
@@ -80,7 +89,7 @@ class DummyMigrator(DummyLifecycle):
     async def hand_over(self, order: HandOver, *, timeout: float) -> None:
         """See Migrator."""
         await self._hypervisor.gate("hand_over", timeout)
-        guest = self._living(order.guest.name)
+        guest = self._own(order.guest)
         job = self._wire.begin(self._host, order.door, guest, order.downtime)
         try:
             async with asyncio.timeout(timeout):
@@ -117,6 +126,8 @@ class DummyMigrator(DummyLifecycle):
             offered = json.loads(guest.offer or "{}").get("incarnation")
             left = found is not None and found.arrival is Arrival.LEFT and found.incarnation == offered
             return Look.LEFT if left else Look.ABSENT
+        if self._has_namesake(guest):
+            return Look.ABSENT
         if found is None or found.life is not Life.ALIVE:
             raise ControllerUnavailable(f"the domain '{guest.name}' changes")
         if found.arrival is Arrival.INCOMING:

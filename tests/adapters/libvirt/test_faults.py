@@ -272,6 +272,16 @@ async def test_a_name_that_is_only_defined_by_somebody_else_is_not_ours(
         connection.close()
 
 
+async def test_another_domain_of_its_name_does_not_hide_that_it_runs_under_another_name(
+    controller: Controller, domains: Domains, vm: Callable[..., StartRequest]
+) -> None:
+    renamed, namesake = vm("renamed"), vm("namesake")
+    await domains.start(renamed)
+    await domains.start(namesake)
+    with pytest.raises(ControllerUnavailable, match="runs under the name renamed"):
+        await controller.lifecycle.observe("namesake", uid=renamed.uid, timeout=20)
+
+
 async def test_every_refusal_has_a_reason_and_a_cure(
     controller: Controller, domains: Domains, vm: Callable[..., StartRequest], tmp_path: Path
 ) -> None:

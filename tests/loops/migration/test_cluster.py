@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 import pytest
 
@@ -24,6 +25,7 @@ from reconciler.resources.status import ConditionStatus, ConditionType, Phase, V
 from reconciler.resources.transactions import Committed, Txn, TxnResult
 from reconciler.sim.guests.guests import Faults, Life
 from reconciler.sim.guests.wire import Stage
+from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import Invariants
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
@@ -489,3 +491,33 @@ def test_a_target_that_cannot_run_it_says_so_before_anything_happens(lab: Lab) -
     assert f"it cannot run on {lab.target}: its CPU has no avx2" in ended.message
     lab.until_counting()
     assert lab.claim().node == lab.source
+
+
+@pytest.mark.parametrize("by_vcl", [False, True])
+def test_another_guest_of_its_name_on_the_target_is_left_alone_and_ends_the_migration(
+    lab: Lab, by_vcl: bool
+) -> None:
+    (guest,) = lab.cluster.guests(lab.source)
+    other = replace(guest, node=lab.target, uid="another", writable=(), pause=PauseReason.USER)
+    other = other if by_vcl else replace(other, made_by_vcl=False, node="", cluster_uid="")
+    by_hand.put(lab.cluster, lab.target, other)
+    lab.migrate()
+    ended = lab.until_ended()
+    assert ended.phase is MigrationPhase.FAILED
+    assert f"{lab.target} has another domain called web" in ended.message
+    lab.until_counting()
+    assert (lab.claim().node, *lab.cluster.guests(lab.target)) == (lab.source, other)
+
+
+def test_a_guest_that_has_left_is_not_resumed_while_another_of_its_name_has_taken_its_place(lab: Lab) -> None:
+    """An old definition that somebody starts there has the same disks."""
+    (guest,) = lab.cluster.guests(lab.source)
+    lab.migrate()
+    left = lambda: all(each.life is Life.ENDED for each in lab.cluster.guests(lab.source))  # noqa: E731
+    lab.world.run_until(left, 30.0, "it has left")
+    by_hand.put(lab.cluster, lab.source, replace(guest, uid="another", writable=()))
+    assert lab.until_ended().phase is MigrationPhase.FAILED
+    lab.world.run_for(10.0)
+    assert lab.running() == [lab.source]
+    status = load(VmNodeStatus, lab.stored(keys.node_status(Kind.VIRTUAL_MACHINE, "web")))
+    assert "belongs to another VM of this name" in status.message

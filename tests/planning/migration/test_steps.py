@@ -436,5 +436,7 @@ def test_only_the_source_goes_on_before_the_end_and_only_from_its_nodes_own_paus
 ) -> None:
     phase = DomainPhase.RUNNING if pause is PauseReason.NONE else DomainPhase.PAUSED
     record = replace(ASKED, phase=MigrationPhase.RESOLVING, ends=ends)
-    assert goes_on(record, node, Observed(name="web", phase=phase, pause_reason=pause)) is expected
+    guest = Observed(name="web", uid=record.uid, phase=phase, pause_reason=pause)
+    assert goes_on(record, node, guest) is expected
+    assert not goes_on(record, node, replace(guest, uid="another VM of its name"))
     assert not goes_on(record, node, Gone())

@@ -263,7 +263,9 @@ class Lifecycle:
             running = seen.phase is DomainPhase.RUNNING and name not in self.isolating
             if running and self.cache.is_isolated(domain.UUIDString()):
                 self._unmark_isolated(domain, ticket)
-            return seen
+            if uid in ("", domain.UUIDString()):
+                return seen
+        # Another domain of its name does not show that the one that is asked for is gone.
         other = by_uuid(connection, uid) if uid else None
         if other is not None and (elsewhere := self.reader.observe(other)) is not None:
             raise ControllerUnavailable(
@@ -277,7 +279,7 @@ class Lifecycle:
                 f"libvirt does not know {name}, but its QEMU process {alive[0].pid} still runs",
                 cure=f"if it stays: make sure that it is no longer needed, then kill {alive[0].pid}",
             )
-        return Gone(exit=self._exit_reason(name, uid))
+        return seen or Gone(exit=self._exit_reason(name, uid))
 
     def _exit_reason(self, name: str, uid: str) -> ExitReason:
         known = self.ends.reason(uid, wait=_END_EVENT_SECONDS) if uid else None
