@@ -224,6 +224,13 @@ def _refused(parts: _Parts) -> bool:
     return placed is not None and placed.get("status") == ConditionStatus.FALSE
 
 
+def _still_refused(parts: _Parts, phase: Phase) -> bool:
+    """The master says no more of a VM that is stopped or deleted, unless another of its name holds it up."""
+    if phase is Phase.TERMINATING:
+        return merged_conditions(parts.master).get(ConditionType.PLACED, {}).get("reason") == RUNS_ALREADY
+    return phase is not Phase.STOPPED and _refused(parts)
+
+
 def _is_true(conditions: Conditions, kind: ConditionType) -> bool:
     return conditions.get(kind, {}).get("status") == ConditionStatus.TRUE
 
@@ -231,6 +238,8 @@ def _is_true(conditions: Conditions, kind: ConditionType) -> bool:
 def _conditions(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None) -> Conditions:
     """Everybody's conditions by type; Ready and ManifestValid are always there, so that one can wait."""
     found = merged_conditions(parts.node, parts.master, manifest_conditions(parts.record, manifest))
+    if _refused(parts) and not _still_refused(parts, phase):
+        del found[ConditionType.PLACED]
     stale = phase not in _READY and _is_true(found, ConditionType.READY)
     # Why it was not ready before is over once the master has found no place for it, or fences its node.
     stale |= phase in (Phase.UNSCHEDULABLE, Phase.FENCING)
@@ -274,8 +283,7 @@ def _message(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None, un
     """The first that has something to say, the nearest to the person first."""
     reported = str(parts.node.get("message") or "")
     if phase is Phase.TERMINATING:
-        placed = merged_conditions(parts.master).get(ConditionType.PLACED, {})
-        held = str(placed.get("message") or "") if placed.get("reason") == RUNS_ALREADY else ""
+        held = str(parts.master.get("message") or "") if _still_refused(parts, phase) else ""
         return held or reported or _waiting_to_end(parts)
     if phase is Phase.PENDING and _word(parts.node.get("phase")) in _NEEDS_CLAIM:
         reported = ""  # how its last run ended
@@ -290,7 +298,7 @@ def _message(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None, un
         said.append(waiting_words(parts.fence, parts.record.metadata.name, parts.claim.node))
     if parts.earlier is not None:
         said.append(f"an earlier VM of this name still has to end on node {parts.earlier.node}")
-    if (_refused(parts) and phase is not Phase.STOPPED) or (phase is Phase.PENDING and parts.binding is None):
+    if _still_refused(parts, phase) or (phase is Phase.PENDING and parts.binding is None):
         said.append(str(parts.master.get("message") or ""))
     if phase is Phase.STOPPED and parts.wanted is not None and parts.claim is None:
         said.append(parts.wanted.reason)

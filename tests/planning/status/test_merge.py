@@ -124,8 +124,11 @@ def test_what_is_not_to_run_and_does_not_is_stopped_and_says_how_to_start_it() -
 
 def test_why_it_had_no_place_is_over_once_it_is_stopped_or_deleted() -> None:
     refused = {keys.master_status(VM, "web"): REFUSED}
-    assert "runStrategy is Halted" in status(refused, runStrategy="Halted")["message"]
-    assert status(refused, deleted="2026-01-31T13:00:00Z")["message"] == "being removed"
+    stopped, deleted = status(refused, runStrategy="Halted"), status(refused, deleted="2026-01-31T13:00:00Z")
+    assert "runStrategy is Halted" in stopped["message"]
+    assert deleted["message"] == "being removed"
+    for shown in (stopped, deleted):
+        assert [c["type"] for c in shown["conditions"]] == ["ManifestValid", "Ready"]
 
 
 def test_a_halted_vm_says_so() -> None:
