@@ -188,6 +188,17 @@ class ControllerExtrasContract(ControllerHooks):
         await domains.gone(request.name, request.uid)
         assert await lifecycle.look(offered, timeout=self.patience) is Look.ABSENT
 
+    async def test_another_domain_of_its_name_is_not_the_guest(self, controller: Controller) -> None:
+        lifecycle, request = controller.lifecycle, self.request("contract-foreign")
+        if not isinstance(lifecycle, Migrator):
+            return
+        await self.make_foreign(controller, request.name)
+        guest = MigratingGuest(name=request.name, uid=request.uid, migration="contract")
+        assert await lifecycle.look(guest, timeout=self.patience) is Look.ABSENT
+        assert await lifecycle.job(guest, timeout=self.patience) is None
+        with pytest.raises(NotFound):
+            await lifecycle.offer(guest, timeout=self.patience)
+
     # changes of a running domain, by a controller that can
 
     def roomy(self) -> StartRequest:
