@@ -6,6 +6,7 @@ from __future__ import annotations
 import re
 import sys
 import time
+import uuid
 from typing import Any
 
 import pytest
@@ -22,7 +23,10 @@ metadata: {name: cluster}
 spec: {deletion: {graceSeconds: 0}}
 """
 """What a manifest has lost is not waited for."""
-NAMESAKE = "<domain type='qemu'><name>named</name><memory>16384</memory><os><type>hvm</type></os></domain>"
+BY_HAND = (
+    "<domain type='qemu'><name>{name}</name><uuid>{uuid}</uuid><memory>16384</memory>"
+    "<os><type>hvm</type></os></domain>"
+)
 
 
 def tpm(proof: Any, node: str) -> bytes:
@@ -123,18 +127,25 @@ def test_one_that_is_cancelled_leaves_the_guest_where_it_was(proof: Any, begun: 
     proof.retire("stays")
 
 
-def test_another_guest_of_its_name_on_the_target_keeps_it_where_it_is(proof: Any) -> None:
+@pytest.mark.parametrize(
+    ("vm", "why"), [("named", "another domain called named"), ("same", "already active")]
+)
+def test_a_domain_made_by_hand_on_the_target_goes_on_and_so_does_the_guest(
+    proof: Any, vm: str, why: str
+) -> None:
+    """With the VM's name; or with its UUID too, as the definition has from which it was adopted."""
     source, target = proof.workers()
-    proof.run("named", source)
-    pid, there = proof.nodes[source].qemus("named"), proof.nodes[target]
-    (there.host.files / "etc/libvirt/named.xml").write_text(NAMESAKE)
-    there.virsh("create", "/etc/libvirt/named.xml")
+    proof.run(vm, source)
+    here, there = proof.nodes[source], proof.nodes[target]
+    identity = here.virsh("domuuid", vm).strip() if vm == "same" else uuid.uuid4()
+    (there.host.files / "etc/libvirt/hand.xml").write_text(BY_HAND.format(name=vm, uuid=identity))
+    there.virsh("create", "/etc/libvirt/hand.xml")
+    before = here.qemus(vm), there.qemus(vm)
     try:
-        proof.nodes["r1"].vcl("migrate", "named", "--to", target)
-        assert moving.over(proof, "named") == "Failed"
-        assert "another domain called named" in moving.migration(proof, "named")["status"]["message"]
-        assert (proof.nodes[source].qemus("named"), len(there.qemus("named"))) == (pid, 1)
+        proof.nodes["r1"].vcl("migrate", vm, "--to", target)
+        assert moving.over(proof, vm) == "Failed"
+        assert (here.qemus(vm), there.qemus(vm)) == before
+        assert why in moving.migration(proof, vm)["status"]["message"]
     finally:
-        print(moving.migration(proof, "named").get("status"))
-        there.virsh("destroy", "named")
-    proof.retire("named")
+        there.host.run("virsh", "destroy", vm, check=False)
+    proof.retire(vm)

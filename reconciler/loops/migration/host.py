@@ -10,6 +10,7 @@ meanwhile, so a guest that this node had paused for want of contact is resumed h
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from dataclasses import dataclass, replace
 
@@ -21,12 +22,12 @@ from reconciler.loops.host.workqueue import WorkQueue
 from reconciler.loops.migration.resuming import GuestClocks, still_ours
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.guests.lifecycle import migrates_here
-from reconciler.planning.migration.sides import BRIEFLY, Duty, downtime, duty, goes_on, saying
+from reconciler.planning.migration.sides import BRIEFLY, Duty, by_hand, downtime, duty, goes_on, saying
 from reconciler.planning.migration.steps import longest
 from reconciler.ports.controller import Controller
 from reconciler.ports.migrator import Guest, HandOver, Migrator
 from reconciler.resources import keys
-from reconciler.resources.domains import Gone
+from reconciler.resources.domains import Gone, Observed
 from reconciler.resources.errors import (
     ConflictError,
     ControllerUnavailable,
@@ -246,14 +247,18 @@ class MigrationHost:
         calling = self._memory(here.record.id).call is not None
         return calling or progress is not None, progress
 
+    async def _observe(self, here: _Here) -> Observed | Gone:
+        """What has the guest's name here; it need not be the guest."""
+        guest, timeout = here.guest, self._context.deadlines.observe
+        return await here.controller.lifecycle.observe(guest.name, uid=guest.uid, timeout=timeout)
+
     async def _let_go_on(self, here: _Here) -> None:
         """Contact is back: end this node's own pause, once the store itself shows that the claim stands."""
         context, guest = self._context, here.guest
         if context.views.intent(guest.name).paused or context.shut_down(guest.name):
             return
-        lifecycle = here.controller.lifecycle
         try:
-            seen = await lifecycle.observe(guest.name, uid=guest.uid, timeout=context.deadlines.observe)
+            seen = await self._observe(here)
         except ControllerUnavailable:
             return  # what is here is told all the same, as unknown
         if not goes_on(here.record, context.node, seen):
@@ -262,7 +267,7 @@ class MigrationHost:
         if context.views.claim(guest.name) != here.claim:
             raise ConflictError(f"the claim of {guest.name} changed while it was worked on")
         await still_ours(context, guest.name, context.views.cache.revision_of(claim))
-        await lifecycle.set_paused(guest.name, False, timeout=context.deadlines.act)
+        await here.controller.lifecycle.set_paused(guest.name, False, timeout=context.deadlines.act)
         words = "contact is back and the claim still stands: the guest goes on"
         context.event(EventType.NORMAL, Kind.VIRTUAL_MACHINE, guest.name, "Resumed", words)
         self._clocks.set(guest.name, here.claim.controller)
@@ -274,6 +279,11 @@ class MigrationHost:
         record = load(MigrationRecord, found.value) if found is not None else None
         if record is None or record.phase in ENDED or self._context.node not in record.ends:
             raise ConflictError(f"the migration of {here.guest.name} changed while it was worked on")
+        # Unknown is no reason to wait: a copy that its hypervisor has forgotten is ended by this alone.
+        with contextlib.suppress(ControllerUnavailable, NotFound):
+            look = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
+            if by_hand(here.record, look, await self._observe(here)):
+                return
         log.warning("vm %s: the copy here is ended, as its migration says", here.guest.name)
         timeout = self._context.deadlines.act
         await here.controller.lifecycle.destroy(here.guest.name, uid=here.guest.uid, timeout=timeout)
@@ -395,15 +405,19 @@ class MigrationHost:
                 return await self._absence(here, look, known), known
             if self._context.node == here.record.source:
                 return look, known
-            return look, await self._arrived(here, look, known)
+            seen = await self._observe(here)
+            if isinstance(seen, Gone):
+                raise ControllerUnavailable(f"{here.guest.name} was here a moment ago")
+            if by_hand(here.record, look, seen):
+                return await self._absence(here, Look.ABSENT, known), known
+            return look, await self._arrived(here, look, seen, known)
         except (ControllerUnavailable, DiskError, NotFound) as error:
             log.info("vm %s: what is here of it is not known: %s", here.guest.name, error)
             return Look.UNKNOWN, known
 
     async def _absence(self, here: _Here, look: Look, known: tuple[str, ...]) -> Look:
         """`look`, with every proof: also what its process had sent can arrive no more (rule 7)."""
-        timeout = self._context.deadlines.observe
-        seen = await here.controller.lifecycle.observe(here.guest.name, uid=here.guest.uid, timeout=timeout)
+        seen = await self._observe(here)
         if not isinstance(seen, Gone) and seen.uid == here.guest.uid:
             return Look.UNKNOWN
         if not isinstance(seen, Gone) and self._context.node == here.record.source:
@@ -414,12 +428,10 @@ class MigrationHost:
             await self._clients.cut_off(left)
         return Look.UNKNOWN if left else look
 
-    async def _arrived(self, here: _Here, look: Look, known: tuple[str, ...]) -> tuple[str, ...]:
+    async def _arrived(
+        self, here: _Here, look: Look, seen: Observed, known: tuple[str, ...]
+    ) -> tuple[str, ...]:
         """The clients of the copy that comes, or has come. A whole one has its images open."""
-        timeout = self._context.deadlines.observe
-        seen = await here.controller.lifecycle.observe(here.guest.name, uid=here.guest.uid, timeout=timeout)
-        if isinstance(seen, Gone):
-            raise ControllerUnavailable(f"{here.guest.name} was here a moment ago")
         kept = self._memory(here.record.id)
         if seen.incarnation and seen.incarnation == kept.told:
             return tuple(sorted({*known, *seen.clients}))  # the guest may be waiting: Ceph is not asked again

@@ -80,6 +80,12 @@ def goes_on(record: MigrationRecord, node: str, seen: Observed | Gone) -> bool:
     return seen.phase is DomainPhase.PAUSED and seen.pause_reason is PauseReason.ISOLATED
 
 
+def by_hand(record: MigrationRecord, look: Look, seen: Observed | Gone) -> bool:
+    """Whether what has the guest's UUID here was started by hand: it has no mark, and did not arrive. It is
+    left alone (rule 9), and no copy can be here beside it."""
+    return look is Look.RUNNING and isinstance(seen, Observed) and seen.uid != record.uid
+
+
 def saying(
     record: MigrationRecord, said: MigrationSide | None, now: MigrationSide, result: CallResult
 ) -> MigrationSide:

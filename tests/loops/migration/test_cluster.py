@@ -509,6 +509,30 @@ def test_another_guest_of_its_name_on_the_target_is_left_alone_and_ends_the_migr
     assert (lab.claim().node, *lab.cluster.guests(lab.target)) == (lab.source, other)
 
 
+def test_its_old_definition_that_somebody_has_started_on_the_target_is_not_ended_as_its_copy(
+    lab: Lab,
+) -> None:
+    (guest,) = lab.cluster.guests(lab.source)
+    theirs = replace(guest, made_by_vcl=False, node="", cluster_uid="", writable=(), pause=PauseReason.USER)
+    by_hand.put(lab.cluster, lab.target, theirs)
+    lab.migrate()
+    assert lab.until_ended().phase is MigrationPhase.FAILED
+    lab.until_counting()
+    assert (lab.claim().node, *lab.cluster.guests(lab.target)) == (lab.source, theirs)
+
+
+def test_an_order_to_end_the_copy_does_not_hit_what_is_started_by_hand_in_its_place(lab: Lab) -> None:
+    (guest,) = lab.cluster.guests(lab.source)
+    theirs = replace(guest, made_by_vcl=False, node="", cluster_uid="", writable=(), pause=PauseReason.USER)
+    lab.cluster.wire.breaks["web"] = Stage.CONFIRM
+    lab.migrate()
+    lab.world.run_until(lambda: lab.record().ends == (lab.target,), 30.0, "the copy is to be ended")
+    by_hand.destroy(lab.cluster, "web", lab.target)
+    by_hand.put(lab.cluster, lab.target, theirs)
+    assert lab.until_ended().phase is MigrationPhase.FAILED
+    assert (lab.claim().node, *lab.cluster.guests(lab.target)) == (lab.source, theirs)
+
+
 def test_a_guest_that_has_left_is_not_resumed_while_another_of_its_name_has_taken_its_place(lab: Lab) -> None:
     """An old definition that somebody starts there has the same disks."""
     (guest,) = lab.cluster.guests(lab.source)
