@@ -257,6 +257,11 @@ def _require_at_rest(job: Job, node: str) -> tuple[Observed, Claim]:
     claim, domain = job.view.claim, job.view.seen.observed
     if claim is None or claim.node != node or not isinstance(domain, Observed):
         raise ConflictError(f"virtualmachine '{job.name}' does not run here", cure="ask again")
+    if domain.uid != claim.uid:
+        raise ConflictError(
+            f"another guest runs on {node} under the name of virtualmachine '{job.name}'",
+            cure=f"end it there (`virsh shutdown {job.name}`), and ask again",
+        )
     if claim.phase is not ClaimPhase.RUNNING or domain.phase not in (DomainPhase.RUNNING, DomainPhase.PAUSED):
         raise ConflictError(f"virtualmachine '{job.name}' is starting or ending", cure="ask again")
     if claim.migration is not None or claim.plugging is not None:

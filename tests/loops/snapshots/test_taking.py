@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from dataclasses import replace
 
 import pytest
 
@@ -49,6 +50,16 @@ async def test_all_disks_are_taken_while_the_file_systems_stand_still(world: One
     ]
     assert all("s" in image.snapshots for image in world.ceph.images.values())
     await world.goes_on()
+
+
+@pytest.mark.parametrize("other", [{"uid": "another"}, {"made_by_vcl": False}], ids=["by vcl", "by hand"])
+async def test_another_guest_in_its_place_is_not_taken_for_it(world: OneNode, other: dict) -> None:
+    await world.run(ROOT)
+    theirs = replace(world.guest(), **other)
+    world.controller.hypervisor.put(theirs, "Started")
+    with pytest.raises(ConflictError, match="another guest"):
+        await world.take()
+    assert (world.guest(), await world.names()) == (theirs, [])
 
 
 async def test_without_an_agent_all_disks_are_taken_while_the_guest_is_suspended(world: OneNode) -> None:
