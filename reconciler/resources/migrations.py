@@ -111,7 +111,7 @@ class MigrationSide:
     the session that wrote them. `busy`: it has not returned, or the hypervisor still has a job of it.
     `clients`: what may write to the images. `offer`: the source controller's own text, which the target has
     to know beforehand; `door`: the target's, by which the source reaches it; `obstacle`: why the guest cannot
-    leave, or come."""
+    leave, or come; `doubt`: why it cannot tell what it has, when that is waited for."""
 
     id: str
     node: str
@@ -129,6 +129,7 @@ class MigrationSide:
     offer: str = ""
     door: str = ""
     obstacle: str = ""
+    doubt: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -196,7 +196,7 @@ class MigratingLifecycle(Lifecycle):
         facts = _facts(given.document)
         if _has_namesake(connection, guest):
             raise MigrationRefused(
-                f"libvirt has another domain called {guest.name} here",
+                f"node {self.node} has another domain called {guest.name}",
                 cure=f"rename the VM, or end and remove that domain (virsh undefine {guest.name})",
             )
         wanted = profile.runs(facts.architecture or profile.architecture)

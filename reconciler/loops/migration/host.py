@@ -338,10 +338,14 @@ class MigrationHost:
             if record.phase is MigrationPhase.RESOLVING:
                 raise  # as long as somebody may still be let in, absence says nothing
             log.info("migration %s: %s; trying again", record.id, error)
-        look, clients = Look.UNKNOWN, here.claim.clients
-        if node == record.target or not running:
-            look, clients = await self._look(here)
-        # else it is asked for nothing but whether the call is over: the guest stands still when it is.
+        look, clients, doubt = Look.UNKNOWN, self._known(here), ""
+        try:
+            # The source is asked for nothing but whether its call is over: the guest stands still when it is.
+            if node == record.target or not running:
+                look, clients = await self._look(here, clients)
+        except (ControllerUnavailable, DiskError, NotFound) as error:
+            log.info("vm %s: what is here of it is not known: %s", here.guest.name, error)
+            doubt = str(error) if record.phase is MigrationPhase.RESOLVING else ""
         now = MigrationSide(
             id=record.id,
             node=node,
@@ -357,6 +361,7 @@ class MigrationHost:
             offer=kept.offer,
             door=kept.door or "",
             obstacle=kept.obstacle,
+            doubt=doubt,
         )
         new = saying(record, here.said, now, kept.result)
         if new != here.said:
@@ -394,26 +399,25 @@ class MigrationHost:
                 return False
         return True
 
-    async def _look(self, here: _Here) -> tuple[Look, tuple[str, ...]]:
-        """What is here, and what of it may write. What is not known is said as such."""
-        known = here.said.clients if here.said is not None else ()
+    def _known(self, here: _Here) -> tuple[str, ...]:
+        """The clients that the guest is known to have had on this host."""
         if self._context.node == here.record.source:
-            known = here.claim.clients
-        try:
-            look = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
-            if look in (Look.ABSENT, Look.LEFT):
-                return await self._absence(here, look, known), known
-            if self._context.node == here.record.source:
-                return look, known
-            seen = await self._observe(here)
-            if isinstance(seen, Gone):
-                raise ControllerUnavailable(f"{here.guest.name} was here a moment ago")
-            if by_hand(here.record, look, seen):
-                return await self._absence(here, Look.ABSENT, known), known
-            return look, await self._arrived(here, look, seen, known)
-        except (ControllerUnavailable, DiskError, NotFound) as error:
-            log.info("vm %s: what is here of it is not known: %s", here.guest.name, error)
-            return Look.UNKNOWN, known
+            return here.claim.clients
+        return here.said.clients if here.said is not None else ()
+
+    async def _look(self, here: _Here, known: tuple[str, ...]) -> tuple[Look, tuple[str, ...]]:
+        """What is here, and what of it may write. Raises ControllerUnavailable, DiskError, NotFound."""
+        look = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
+        if look in (Look.ABSENT, Look.LEFT):
+            return await self._absence(here, look, known), known
+        if self._context.node == here.record.source:
+            return look, known
+        seen = await self._observe(here)
+        if isinstance(seen, Gone):
+            raise ControllerUnavailable(f"{here.guest.name} was here a moment ago")
+        if by_hand(here.record, look, seen):
+            return await self._absence(here, Look.ABSENT, known), known
+        return look, await self._arrived(here, look, seen, known)
 
     async def _absence(self, here: _Here, look: Look, known: tuple[str, ...]) -> Look:
         """`look`, with every proof: also what its process had sent can arrive no more (rule 7)."""

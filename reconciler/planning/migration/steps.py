@@ -348,7 +348,10 @@ def _resolve(
     here, there = look_of(moving, moving.source, source), look_of(moving, moving.target, target)
     if Look.UNKNOWN in (here, there):
         blind = [n for n, look in ((moving.source, here), (moving.target, there)) if look is Look.UNKNOWN]
-        return Wait(reason=f"waiting for node {' and node '.join(blind)} to say what it has of the guest")
+        why = "".join(f"; {side.node}: {side.doubt}" for side in (source, target) if side and side.doubt)
+        return Wait(
+            reason=f"waiting for node {' and node '.join(blind)} to say what it has of the guest{why}"
+        )
     left = _left_over(moving, here, there, heard=_heard(facts))
     if left:
         ordered = set(left) <= set(facts.record.ends)

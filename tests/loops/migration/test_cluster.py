@@ -533,6 +533,19 @@ def test_an_order_to_end_the_copy_does_not_hit_what_is_started_by_hand_in_its_pl
     assert (lab.claim().node, *lab.cluster.guests(lab.target)) == (lab.source, theirs)
 
 
+def test_a_host_that_cannot_tell_what_it_has_says_why(lab: Lab) -> None:
+    (guest,) = lab.cluster.guests(lab.source)
+    by_hand.put(lab.cluster, lab.target, replace(guest, name="old", made_by_vcl=False, writable=()))
+    lab.cluster.wire.unfit[lab.target] = "its UUID is taken"
+    lab.migrate()
+    lab.world.run_for(10.0)
+    assert lab.record().message.endswith(
+        f"of the guest; {lab.target}: 'web' is absent, but its UUID {guest.uid} lives as 'old'"
+    )
+    by_hand.destroy(lab.cluster, "old")
+    assert lab.until_ended().phase is MigrationPhase.FAILED
+
+
 def test_a_guest_that_has_left_is_not_resumed_while_another_of_its_name_has_taken_its_place(lab: Lab) -> None:
     """An old definition that somebody starts there has the same disks."""
     (guest,) = lab.cluster.guests(lab.source)
