@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -36,6 +37,10 @@ def run() -> Iterator[Any]:
         numbers = process.stdout.readline().split()
         process.left = [each for each in cluster.processes() if str(each.pid) in numbers]
         assert len(process.left) == 2
+        deadline = time.monotonic() + 60
+        while ["sleep", "600"] not in [list(each.words()) for each in process.left]:
+            assert time.monotonic() < deadline, "the shell tells of its child before that has become `sleep`"
+            time.sleep(0.01)
         yield process
         process.kill()
 
