@@ -58,12 +58,14 @@ class Observations:
         """Take a heartbeat; whether the node changed its mind about mastership."""
         observed = self._observed[name]
         before = observed.heartbeat
-        if before is not None and _number(heartbeat) <= _number(before):
+        # As with leases, only the numbers of one boot are in order.
+        last = _number(before) if before is not None and before.boot_id == heartbeat.boot_id else None
+        if last is not None and _number(heartbeat) <= last:
             return False
-        if observed.unanswered and before is not None and before.boot_id == heartbeat.boot_id:
+        if observed.unanswered and last is not None:
             observed.outages.append((now, observed.unanswered))
         observed.heard_at, observed.heartbeat, observed.unanswered = now, heartbeat, 0.0
-        if before is not None and before.session != heartbeat.session:
+        if before is not None and (before.boot_id, before.session) != (heartbeat.boot_id, heartbeat.session):
             _fall(observed, now)  # a restart, however quick: it settles anew
         if heartbeat.eligible and observed.eligible_since is None:
             observed.eligible_since = now

@@ -162,6 +162,17 @@ async def test_an_old_heartbeat_that_comes_late_is_not_heard_again(world: World)
     assert found.heartbeat.eligible
 
 
+@pytest.mark.parametrize("session", [1, 7])
+async def test_another_machine_of_the_name_is_heard_from_its_first_heartbeat(
+    world: World, session: int
+) -> None:
+    """After an older store was put back its numbers are not above those of the last one."""
+    world.hear("r2", eligible=True, session=7, sequence=700)
+    world.clock.advance(1.0)
+    world.hear("r2", eligible=True, session=session, sequence=1, boot_id="another")
+    assert (world.sight("r2").heard, world.sight("r2").eligible_for) == (0.0, 0.0)
+
+
 async def test_a_node_that_was_frozen_holds_the_time_against_nobody(world: World) -> None:
     world.membership.beat()
     world.hear("r2")
