@@ -29,7 +29,7 @@ from reconciler.adapters.libvirt.guests.isolating import leaving
 from reconciler.adapters.libvirt.guests.lifecycle import Lifecycle
 from reconciler.adapters.libvirt.guests.looking import endings
 from reconciler.adapters.libvirt.guests.looking.details import marked_arriving
-from reconciler.adapters.libvirt.guests.looking.domains import by_name, by_uuid, is_active
+from reconciler.adapters.libvirt.guests.looking.domains import by_uuid, is_active, namesake
 from reconciler.domainxml.changing.handover import Place, ceph_confs, handed_over
 from reconciler.domainxml.host import HostProfile
 from reconciler.domainxml.parse import DomainXmlInvalid
@@ -194,7 +194,7 @@ class MigratingLifecycle(Lifecycle):
     ) -> bool:
         """Whether the Ceph configuration is here that the guest's definition names."""
         facts = _facts(given.document)
-        if _has_namesake(connection, guest):
+        if namesake(connection, guest.name, guest.uid) is not None:
             raise MigrationRefused(
                 f"node {self.node} has another domain called {guest.name}",
                 cure=f"rename the VM, or end and remove that domain (virsh undefine {guest.name})",
@@ -247,7 +247,7 @@ class MigratingLifecycle(Lifecycle):
         return marked_arriving(handed_over(live, here, door.place))
 
     def _look(self, connection: libvirt.virConnect, guest: Guest) -> Look:
-        if _has_namesake(connection, guest):
+        if namesake(connection, guest.name, guest.uid) is not None:
             return Look.ABSENT
         domain = _running(connection, guest)
         state, reason = domain.state()
@@ -262,11 +262,6 @@ class MigratingLifecycle(Lifecycle):
         if reason in _ARRIVING:
             return Look.INCOMING if arrived else Look.PAUSED
         return Look.READY if arrived else Look.RUNNING
-
-
-def _has_namesake(connection: libvirt.virConnect, guest: Guest) -> bool:
-    holder = by_name(connection, guest.name)
-    return holder is not None and holder.UUIDString() != guest.uid
 
 
 def _running(connection: libvirt.virConnect, guest: Guest) -> libvirt.virDomain:

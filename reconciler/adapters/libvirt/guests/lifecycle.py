@@ -30,7 +30,7 @@ from reconciler.adapters.libvirt.guests.looking.details import (
     DetailsCache,
     marked_starting,
 )
-from reconciler.adapters.libvirt.guests.looking.domains import Reader, by_name, by_uuid, is_active
+from reconciler.adapters.libvirt.guests.looking.domains import Reader, by_name, by_uuid, is_active, namesake
 from reconciler.adapters.libvirt.guests.looking.processes import Processes
 from reconciler.domainxml.building.build import build
 from reconciler.domainxml.host import HostProfile
@@ -334,8 +334,8 @@ class Lifecycle:
         return failures.refused(error, name=definition.name)
 
     def _refuse_second_copy(self, connection: libvirt.virConnect, name: str, uid: str) -> None:
-        holder = by_name(connection, name)
-        if holder is not None and holder.UUIDString() != uid:
+        holder = namesake(connection, name, uid)
+        if holder is not None:
             raise NotOurs(
                 f"libvirt has another domain called {name}, with the UUID {holder.UUIDString()}",
                 cure=f"rename the VM, or remove that domain (virsh undefine {name}) if nobody needs it",
@@ -426,8 +426,8 @@ class Lifecycle:
         domain.shutdownFlags(_WITHOUT_AGENT)
 
     def _destroy(self, connection: libvirt.virConnect, ticket: Ticket, name: str, uid: str) -> None:
-        holder = by_name(connection, name)
-        if holder is not None and holder.UUIDString() != uid and is_active(holder):
+        holder = namesake(connection, name, uid)
+        if holder is not None and is_active(holder):
             raise NotOurs(f"the domain called {name} has the UUID {holder.UUIDString()}, not {uid}")
         domain = by_uuid(connection, uid)
         if domain is not None and is_active(domain) and domain.name() != name:

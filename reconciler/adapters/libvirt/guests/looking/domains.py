@@ -91,6 +91,12 @@ def by_name(connection: libvirt.virConnect, name: str) -> libvirt.virDomain | No
         raise
 
 
+def namesake(connection: libvirt.virConnect, name: str, uuid: str) -> libvirt.virDomain | None:
+    """The domain of that name, active or only defined, if it has another UUID."""
+    holder = by_name(connection, name)
+    return holder if holder is not None and holder.UUIDString() != uuid else None
+
+
 def by_uuid(connection: libvirt.virConnect, uuid: str) -> libvirt.virDomain | None:
     """The domain of that UUID, active or only defined; None when libvirtd says that there is none."""
     try:
