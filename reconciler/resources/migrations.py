@@ -111,7 +111,8 @@ class MigrationSide:
     the session that wrote them. `busy`: it has not returned, or the hypervisor still has a job of it.
     `clients`: what may write to the images. `offer`: the source controller's own text, which the target has
     to know beforehand; `door`: the target's, by which the source reaches it; `obstacle`: why the guest cannot
-    leave, or come; `doubt`: why it cannot tell what it has, when that is waited for."""
+    leave, or come; `doubt`: why it cannot tell what it has, when that is waited for; `displaced`: another
+    domain has the guest's name there."""
 
     id: str
     node: str
@@ -130,6 +131,7 @@ class MigrationSide:
     door: str = ""
     obstacle: str = ""
     doubt: str = ""
+    displaced: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

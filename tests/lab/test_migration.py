@@ -127,12 +127,8 @@ def test_one_that_is_cancelled_leaves_the_guest_where_it_was(proof: Any, begun: 
     proof.retire("stays")
 
 
-@pytest.mark.parametrize(
-    ("vm", "why"), [("named", "another domain called named"), ("same", "already active")]
-)
-def test_a_domain_made_by_hand_on_the_target_goes_on_and_so_does_the_guest(
-    proof: Any, vm: str, why: str
-) -> None:
+@pytest.mark.parametrize("vm", ["named", "same"])
+def test_a_domain_made_by_hand_on_the_target_goes_on_and_so_does_the_guest(proof: Any, vm: str) -> None:
     """With the VM's name; or with its UUID too, as the definition has from which it was adopted."""
     source, target = proof.workers()
     proof.run(vm, source)
@@ -145,7 +141,7 @@ def test_a_domain_made_by_hand_on_the_target_goes_on_and_so_does_the_guest(
         proof.nodes["r1"].vcl("migrate", vm, "--to", target)
         assert moving.over(proof, vm) == "Failed"
         assert (here.qemus(vm), there.qemus(vm)) == before
-        assert why in moving.migration(proof, vm)["status"]["message"]
+        assert f"another domain called {vm}" in moving.migration(proof, vm)["status"]["message"]
     finally:
         there.host.run("virsh", "destroy", vm, check=False)
     proof.retire(vm)

@@ -10,7 +10,6 @@ meanwhile, so a guest that this node had paused for want of contact is resumed h
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from dataclasses import dataclass, replace
 
@@ -22,7 +21,17 @@ from reconciler.loops.host.workqueue import WorkQueue
 from reconciler.loops.migration.resuming import GuestClocks, still_ours
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.guests.lifecycle import migrates_here
-from reconciler.planning.migration.sides import BRIEFLY, Duty, by_hand, downtime, duty, goes_on, saying
+from reconciler.planning.migration.sides import (
+    BRIEFLY,
+    NOT_HERE,
+    Duty,
+    counts_as,
+    displaced,
+    downtime,
+    duty,
+    goes_on,
+    saying,
+)
 from reconciler.planning.migration.steps import longest
 from reconciler.ports.controller import Controller
 from reconciler.ports.migrator import Guest, HandOver, Migrator
@@ -273,20 +282,22 @@ class MigrationHost:
         self._clocks.set(guest.name, here.claim.controller)
 
     async def _destroy(self, here: _Here) -> None:
-        """After the store itself has said so: an order of a migration that has ended is none (rule 9)."""
+        """After the store itself has said so, last of all: an order of a migration that has ended is none
+        (rule 9)."""
+        guest, lifecycle, deadlines = here.guest, here.controller.lifecycle, self._context.deadlines
+        # Not `observe`: that fails at a copy which its hypervisor has forgotten, and only this ends one.
+        for seen in await lifecycle.inventory(timeout=deadlines.observe):
+            if seen.name == guest.name and seen.uid != guest.uid:
+                look = await here.migrator.look(guest, timeout=deadlines.observe)
+                if displaced(here.record, look, seen):
+                    return
         key = keys.migration(here.record.id)
         found = (await self._context.views.cache.read([key])).get(key)
         record = load(MigrationRecord, found.value) if found is not None else None
         if record is None or record.phase in ENDED or self._context.node not in record.ends:
-            raise ConflictError(f"the migration of {here.guest.name} changed while it was worked on")
-        # Unknown is no reason to wait: a copy that its hypervisor has forgotten is ended by this alone.
-        with contextlib.suppress(ControllerUnavailable, NotFound):
-            look = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
-            if by_hand(here.record, look, await self._observe(here)):
-                return
-        log.warning("vm %s: the copy here is ended, as its migration says", here.guest.name)
-        timeout = self._context.deadlines.act
-        await here.controller.lifecycle.destroy(here.guest.name, uid=here.guest.uid, timeout=timeout)
+            raise ConflictError(f"the migration of {guest.name} changed while it was worked on")
+        log.warning("vm %s: the copy here is ended, as its migration says", guest.name)
+        await lifecycle.destroy(guest.name, uid=guest.uid, timeout=deadlines.act)
 
     # -- the call --------------------------------------------------------------------------------------
 
@@ -338,11 +349,11 @@ class MigrationHost:
             if record.phase is MigrationPhase.RESOLVING:
                 raise  # as long as somebody may still be let in, absence says nothing
             log.info("migration %s: %s; trying again", record.id, error)
-        look, clients, doubt = Look.UNKNOWN, self._known(here), ""
+        look, clients, other, doubt = Look.UNKNOWN, self._known(here), False, ""
         try:
             # The source is asked for nothing but whether its call is over: the guest stands still when it is.
             if node == record.target or not running:
-                look, clients = await self._look(here, clients)
+                look, clients, other = await self._look(here, clients)
         except (ControllerUnavailable, DiskError, NotFound) as error:
             log.info("vm %s: what is here of it is not known: %s", here.guest.name, error)
             doubt = str(error) if record.phase is MigrationPhase.RESOLVING else ""
@@ -362,6 +373,7 @@ class MigrationHost:
             door=kept.door or "",
             obstacle=kept.obstacle,
             doubt=doubt,
+            displaced=other,
         )
         new = saying(record, here.said, now, kept.result)
         if new != here.said:
@@ -405,32 +417,21 @@ class MigrationHost:
             return here.claim.clients
         return here.said.clients if here.said is not None else ()
 
-    async def _look(self, here: _Here, known: tuple[str, ...]) -> tuple[Look, tuple[str, ...]]:
-        """What is here, and what of it may write. Raises ControllerUnavailable, DiskError, NotFound."""
-        look = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
-        if look in (Look.ABSENT, Look.LEFT):
-            return await self._absence(here, look, known), known
-        if self._context.node == here.record.source:
-            return look, known
+    async def _look(self, here: _Here, known: tuple[str, ...]) -> tuple[Look, tuple[str, ...], bool]:
+        """What is here, what of it may write, and whether another domain is in its place. Raises
+        ControllerUnavailable, DiskError, NotFound."""
+        said = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
         seen = await self._observe(here)
-        if isinstance(seen, Gone):
-            raise ControllerUnavailable(f"{here.guest.name} was here a moment ago")
-        if by_hand(here.record, look, seen):
-            return await self._absence(here, Look.ABSENT, known), known
-        return look, await self._arrived(here, look, seen, known)
-
-    async def _absence(self, here: _Here, look: Look, known: tuple[str, ...]) -> Look:
-        """`look`, with every proof: also what its process had sent can arrive no more (rule 7)."""
-        seen = await self._observe(here)
-        if not isinstance(seen, Gone) and seen.uid == here.guest.uid:
-            return Look.UNKNOWN
-        if not isinstance(seen, Gone) and self._context.node == here.record.source:
-            # Another guest has taken its place, and may have its disks: the claim stays, and the agent tells.
-            return Look.RUNNING
-        left = await self._clients.lingering(replace(here.claim, clients=known))
-        if left:
-            await self._clients.cut_off(left)
-        return Look.UNKNOWN if left else look
+        look = counts_as(here.record, self._context.node, said, seen)
+        if look in NOT_HERE:
+            # With every proof: also what its process had sent can arrive no more (rule 7).
+            if left := await self._clients.lingering(replace(here.claim, clients=known)):
+                await self._clients.cut_off(left)
+                look = Look.UNKNOWN
+        elif look is not Look.UNKNOWN and self._context.node == here.record.target:
+            assert isinstance(seen, Observed)
+            known = await self._arrived(here, look, seen, known)
+        return look, known, displaced(here.record, said, seen)
 
     async def _arrived(
         self, here: _Here, look: Look, seen: Observed, known: tuple[str, ...]

@@ -28,6 +28,7 @@ USUALLY = 0.3
 """The same for one that keeps changing its memory: what QEMU allows by itself."""
 QUIET_PASSES = 5
 """How often the memory of a quiet guest is gone through at most, with a first pass of all of it."""
+NOT_HERE = (Look.ABSENT, Look.LEFT)
 
 
 class Duty(StrEnum):
@@ -80,10 +81,19 @@ def goes_on(record: MigrationRecord, node: str, seen: Observed | Gone) -> bool:
     return seen.phase is DomainPhase.PAUSED and seen.pause_reason is PauseReason.ISOLATED
 
 
-def by_hand(record: MigrationRecord, look: Look, seen: Observed | Gone) -> bool:
-    """Whether what has the guest's UUID here was started by hand: it has no mark, and did not arrive. It is
-    left alone (rule 9), and no copy can be here beside it."""
-    return look is Look.RUNNING and isinstance(seen, Observed) and seen.uid != record.uid
+def displaced(record: MigrationRecord, look: Look, seen: Observed | Gone) -> bool:
+    """Whether another domain has the guest's name here: one of another UUID, or one with the guest's that has
+    no mark and did not arrive, so was started by hand. It is left alone (rule 9), and no copy is beside it.
+    `look`: the controller's."""
+    return isinstance(seen, Observed) and seen.uid != record.uid and look in (*NOT_HERE, Look.RUNNING)
+
+
+def counts_as(record: MigrationRecord, node: str, look: Look, seen: Observed | Gone) -> Look:
+    """What the controller's look counts as, by what has the guest's name here just after it."""
+    if displaced(record, look, seen):
+        # On the source it may have the guest's disks: the claim stays there, and the agent tells.
+        return Look.RUNNING if node == record.source else Look.ABSENT
+    return look if isinstance(seen, Gone) == (look in NOT_HERE) else Look.UNKNOWN
 
 
 def saying(

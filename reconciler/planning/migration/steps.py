@@ -291,10 +291,12 @@ def _await_target(
         return early
     if source is None or source.phase is not MigrationPhase.OPEN or source.look is Look.UNKNOWN:
         return _awaited(facts, f"node {moving.source} to say that it runs")
-    if source.look is not Look.RUNNING:
+    if source.look is not Look.RUNNING or source.displaced:
         return Abort(reason=f"it does not run on node {moving.source} any more")
     if target is None or not target.ready:
         return _awaited(facts, f"node {moving.target} to be ready for it")
+    if target.displaced:
+        return Abort(reason=f"node {moving.target} has another domain called {facts.record.vm}", retry=True)
     return Go(phase=MigrationPhase.RUNNING)
 
 
@@ -384,6 +386,8 @@ def _unsuccessful(facts: Facts) -> MigrationPhase:
 
 
 def _kept_words(facts: Facts, source: MigrationSide | None) -> str:
+    if source is not None and source.displaced:
+        return f"another domain has taken its place on node {source.node}"
     said = source.obstacle if source is not None else ""
     why = facts.record.abort or said or "the copying failed"
     return f"{why}; it goes on where it was, on node {facts.record.source}"

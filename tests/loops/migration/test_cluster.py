@@ -3,6 +3,7 @@ and hypervisors that may break off anywhere. Whatever dies, one copy runs in the
 
 from __future__ import annotations
 
+import asyncio
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -20,9 +21,9 @@ from reconciler.resources.domains import PauseReason
 from reconciler.resources.infrastructure import ShutdownPolicy
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord
-from reconciler.resources.records import Claim, load
+from reconciler.resources.records import Claim, dump, load
 from reconciler.resources.status import ConditionStatus, ConditionType, Phase, VmNodeStatus
-from reconciler.resources.transactions import Committed, Txn, TxnResult
+from reconciler.resources.transactions import Committed, Put, Txn, TxnResult
 from reconciler.sim.guests.guests import Faults, Life
 from reconciler.sim.guests.wire import Stage
 from reconciler.sim.people import by_hand
@@ -100,6 +101,16 @@ class Lab:
 
     def counting(self) -> bool:
         return self.running() == [self.claim().node] and self.counter() > 0
+
+    def guests_of(self, node: str) -> SiteGuests:
+        loops = self.cluster.loops(node)
+        assert loops is not None
+        guests = loops.ports.controllers["dummy"]
+        assert isinstance(guests, SiteGuests)
+        return guests
+
+    def answers(self, node: str, faults: Faults) -> None:
+        self.cluster.hosts[node].faults = self.guests_of(node).hypervisor.faults = faults
 
     def migrate(self, to: str = "") -> None:
         """Asked of the node that is no host of it; the answer is not waited for."""
@@ -408,18 +419,10 @@ def test_a_guest_paused_for_want_of_contact_goes_on_before_its_migration_has_end
 @pytest.mark.parametrize("who", ["source", "target"])
 def test_a_hypervisor_that_does_not_answer_for_a_while_is_waited_for(lab: Lab, who: str, call: str) -> None:
     name = lab.source if who == "source" else lab.target
-
-    def answers(faults: Faults) -> None:
-        loops = lab.cluster.loops(name)
-        assert loops is not None
-        lifecycle = loops.ports.controllers["dummy"]
-        assert isinstance(lifecycle, SiteGuests)
-        lab.cluster.hosts[name].faults = lifecycle.hypervisor.faults = faults
-
-    at(lab, "copying", lambda: answers(Faults(unavailable=(call,))))
+    at(lab, "copying", lambda: lab.answers(name, Faults(unavailable=(call,))))
     lab.world.run_for(15.0)
     assert lab.running() in ([], [lab.source])
-    answers(Faults())
+    lab.answers(name, Faults())
     assert lab.until_ended().phase is MigrationPhase.SUCCEEDED
     lab.until_counting()
     assert lab.claim().node == lab.target
@@ -441,10 +444,7 @@ def test_the_run_goes_on_as_it_was_told_of(lab: Lab) -> None:
 
 
 def test_a_guest_that_ends_before_it_leaves_is_started_again_at_once(lab: Lab) -> None:
-    loops = lab.cluster.loops(lab.source)
-    assert loops is not None
-    guests = loops.ports.controllers["dummy"]
-    assert isinstance(guests, SiteGuests)
+    guests = lab.guests_of(lab.source)
     lab.on_reaching = lambda point: guests.hypervisor.end("web") if point == "migration:Open" else None
     lab.migrate()
     ended = lab.until_ended(20.0)
@@ -516,21 +516,65 @@ def test_its_old_definition_that_somebody_has_started_on_the_target_is_not_ended
     theirs = replace(guest, made_by_vcl=False, node="", cluster_uid="", writable=(), pause=PauseReason.USER)
     by_hand.put(lab.cluster, lab.target, theirs)
     lab.migrate()
-    assert lab.until_ended().phase is MigrationPhase.FAILED
+    ended = lab.until_ended()
+    assert (ended.phase, ended.retry) == (MigrationPhase.FAILED, True), "a drain may try another target"
+    assert f"node {lab.target} has another domain called web" in ended.message
     lab.until_counting()
     assert (lab.claim().node, *lab.cluster.guests(lab.target)) == (lab.source, theirs)
 
 
-def test_an_order_to_end_the_copy_does_not_hit_what_is_started_by_hand_in_its_place(lab: Lab) -> None:
-    (guest,) = lab.cluster.guests(lab.source)
-    theirs = replace(guest, made_by_vcl=False, node="", cluster_uid="", writable=(), pause=PauseReason.USER)
+def until_the_copy_is_to_be_ended(lab: Lab) -> None:
     lab.cluster.wire.breaks["web"] = Stage.CONFIRM
     lab.migrate()
     lab.world.run_until(lambda: lab.record().ends == (lab.target,), 30.0, "the copy is to be ended")
+
+
+@pytest.mark.parametrize("fails", ["nothing", "observe", "inventory"])
+@pytest.mark.parametrize("uuid", ["same", "another"])
+def test_an_order_to_end_the_copy_does_not_hit_what_is_started_by_hand_in_its_place(
+    lab: Lab, uuid: str, fails: str
+) -> None:
+    (guest,) = lab.cluster.guests(lab.source)
+    theirs = replace(guest, made_by_vcl=False, node="", cluster_uid="", writable=(), pause=PauseReason.USER)
+    theirs = theirs if uuid == "same" else replace(theirs, uid=uuid)
+    until_the_copy_is_to_be_ended(lab)
     by_hand.destroy(lab.cluster, "web", lab.target)
     by_hand.put(lab.cluster, lab.target, theirs)
+    lab.answers(lab.target, Faults(unavailable=(fails,)))
+    lab.world.run_for(5.0)
+    lab.answers(lab.target, Faults())
     assert lab.until_ended().phase is MigrationPhase.FAILED
     assert (lab.claim().node, *lab.cluster.guests(lab.target)) == (lab.source, theirs)
+
+
+def test_a_copy_that_cannot_be_observed_is_ended_all_the_same(lab: Lab) -> None:
+    """As one that its hypervisor has forgotten: nothing else ends it."""
+    until_the_copy_is_to_be_ended(lab)
+    lab.answers(lab.target, Faults(unavailable=("observe",)))
+    ended = lambda: all(each.life is Life.ENDED for each in lab.cluster.guests(lab.target))  # noqa: E731
+    lab.world.run_until(ended, 5.0, "the copy has ended")
+    lab.answers(lab.target, Faults())
+    assert lab.until_ended().phase is MigrationPhase.FAILED
+    lab.until_counting()
+
+
+def test_an_order_that_is_taken_back_while_the_hypervisor_is_asked_ends_no_copy(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    hypervisor = lab.guests_of(lab.target).hypervisor
+    gate, store = hypervisor.gate, lab.world.storage.cluster
+
+    async def slowly(call: str, timeout: float) -> None:
+        await asyncio.sleep(0 if call == "destroy" else 1.5)
+        await gate(call, timeout)
+
+    until_the_copy_is_to_be_ended(lab)
+    monkeypatch.setattr(hypervisor, "gate", slowly)
+    lab.world.run_for(2.2)  # in the second question
+    record = replace(lab.record(), phase=MigrationPhase.CANCELLED)
+    store.apply(Txn(id="by hand", puts=(Put(key=keys.migration(record.id), value=dump(record)),)))
+    lab.world.run_for(4.0)
+    assert [each.life for each in lab.cluster.guests(lab.target)] == [Life.ALIVE]
 
 
 def test_a_host_that_cannot_tell_what_it_has_says_why(lab: Lab) -> None:
@@ -553,8 +597,24 @@ def test_a_guest_that_has_left_is_not_resumed_while_another_of_its_name_has_take
     left = lambda: all(each.life is Life.ENDED for each in lab.cluster.guests(lab.source))  # noqa: E731
     lab.world.run_until(left, 30.0, "it has left")
     by_hand.put(lab.cluster, lab.source, replace(guest, uid="another", writable=()))
-    assert lab.until_ended().phase is MigrationPhase.FAILED
+    ended = lab.until_ended()
+    assert ended.phase is MigrationPhase.FAILED
+    assert ended.message == f"another domain has taken its place on node {lab.source}"
     lab.world.run_for(10.0)
     assert lab.running() == [lab.source]
     status = load(VmNodeStatus, lab.stored(keys.node_status(Kind.VIRTUAL_MACHINE, "web")))
     assert "belongs to another VM of this name" in status.message
+
+
+def test_what_is_started_by_hand_in_the_place_of_the_guest_is_not_migrated(lab: Lab) -> None:
+    (guest,) = lab.cluster.guests(lab.source)
+    theirs = replace(guest, made_by_vcl=False, node="", cluster_uid="", writable=())
+
+    def swap() -> None:
+        by_hand.destroy(lab.cluster, "web", lab.source)
+        by_hand.put(lab.cluster, lab.source, theirs)
+
+    lab.on_reaching = lambda point: swap() if point == "migration:Open" else None
+    lab.migrate()
+    assert lab.until_ended().message == f"another domain has taken its place on node {lab.source}"
+    assert (*lab.cluster.guests(lab.source), *lab.cluster.guests(lab.target)) == (theirs,)

@@ -13,6 +13,7 @@ from reconciler.planning.migration.sides import (
     QUIET_PASSES,
     USUALLY,
     Duty,
+    counts_as,
     downtime,
     duty,
     goes_on,
@@ -440,3 +441,23 @@ def test_only_the_source_goes_on_before_the_end_and_only_from_its_nodes_own_paus
     assert goes_on(record, node, guest) is expected
     assert not goes_on(record, node, replace(guest, uid="another VM of its name"))
     assert not goes_on(record, node, Gone())
+
+
+@pytest.mark.parametrize(
+    ("look", "mark", "on_source", "on_target"),
+    [
+        (RUN, "u", RUN, RUN),
+        (A, None, A, A),
+        (Look.LEFT, None, Look.LEFT, Look.LEFT),
+        (RUN, None, U, U),  # it has ended between the two questions
+        (A, "u", U, U),  # it has come between them
+        (A, "another", RUN, A),
+        (RUN, "", RUN, A),  # its UUID, started by hand
+        (INC, "", INC, INC),
+    ],
+)
+def test_a_look_counts_by_the_mark_of_what_has_the_guests_name(
+    look: Look, mark: str | None, on_source: Look, on_target: Look
+) -> None:
+    seen = Gone() if mark is None else Observed(name="web", uid=mark, phase=DomainPhase.RUNNING)
+    assert [counts_as(ASKED, node, look, seen) for node in ("r1", "r2")] == [on_source, on_target]
