@@ -24,17 +24,26 @@ CAUGHT = re.compile(r"^FAILED \S+::(\S+)", re.MULTILINE)
 
 
 def main() -> int:
-    """0 when every fault was caught."""
+    """0 when the tests pass as the product is, and every fault was caught."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("words", nargs="*", metavar="WORD")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="faults at a time (all processors)")
     chosen = parser.parse_args()
     faults = tomllib.loads(FAULTS.read_text(encoding="utf-8"))["fault"]
     wanted = [each for each in faults if all(word in each["what"] for word in chosen.words)]
+    if wanted and not _pass_unharmed(sorted({each["test"] for each in wanted})):
+        return 1
     with ThreadPoolExecutor(chosen.jobs) as pool:
         caught = list(pool.map(_is_caught, wanted))
     print(f"{len(caught)} faults, {caught.count(False)} not caught")
     return 0 if caught and all(caught) else 1
+
+
+def _pass_unharmed(tests: list[str]) -> bool:
+    """A test that fails anyway would seem to catch its fault."""
+    print("the tests, without any fault:", flush=True)
+    command = [sys.executable, "-m", "pytest", "-x", "-p", "no:cacheprovider", "-m", "", *tests]
+    return subprocess.run(command, cwd=ROOT, timeout=4 * PATIENCE, check=False).returncode == 0
 
 
 def _is_caught(fault: dict[str, str]) -> bool:
