@@ -73,8 +73,9 @@ class Resident:
         """End it. No-op when it does not run."""
         child, self._child = self._child, None
         if child is not None:
-            child.kill()
-            child.communicate()
+            # Its output is not read to the end: on a frozen machine of the lab the tool outlives `child`.
+            with contextlib.suppress(BrokenPipeError), child:
+                child.kill()
 
     def __del__(self) -> None:
         self.close()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 import sys
 import time
 from collections.abc import Callable, Mapping
@@ -32,7 +33,10 @@ class Watched:
         try:
             cluster.until(holds, seconds, what, every=LOOK)
         except cluster.LabFailed as error:
-            print(f"--- blocklist\n{self.blocklist()}")
+            try:
+                print(f"--- blocklist\n{self.blocklist()}")
+            except (cluster.LabFailed, subprocess.TimeoutExpired) as unanswered:
+                print(f"--- blocklist\n{unanswered}")
             ended = [node.name for node in self.nodes.values() if node.host.daemon("vcld") is None]
             for node in sorted(self.nodes.values(), key=lambda node: node.name in ended):
                 print(f"--- {node.name}\n{node.host.log('vcld').read_text(errors='replace')[-4000:]}")
