@@ -6,6 +6,7 @@ Real vcld, Ceph, libvirt and QEMU; the short cut with a patient judge, all else 
 
 from __future__ import annotations
 
+import re
 import time
 from typing import Any
 
@@ -75,6 +76,20 @@ def test_many_guests_are_paused_though_their_writes_hang_and_their_host_comes_ba
     proof.fault.thaw("ceph")
     proof.until(lambda: proof.fenced() == [home], "it is fenced")
     proof.retire(*vms)
+
+
+def test_libvirt_has_all_its_threads_before_they_are_needed_also_after_its_restart(proof: Any) -> None:
+    node = proof.nodes[proof.workers()[0]]
+    daemon = "virtqemud" if (node.host.files / "etc/libvirt/virtqemud.conf").exists() else "libvirtd"
+
+    def has_all() -> bool:
+        told = node.host.run("virt-admin", "-c", f"{daemon}:///system", "server-threadpool-info", daemon)
+        return re.search(r"nWorkers\s*: 20\b", told.stdout) is not None
+
+    proof.until(has_all, "libvirt has 20 threads", 30.0)
+    proof.fault.kill(node.name, "libvirtd")
+    node.start_libvirtd()
+    proof.until(has_all, "the next libvirtd has 20 threads", 30.0)
 
 
 def test_a_node_that_alone_cannot_reach_ceph_ends_its_guests_which_start_elsewhere(proof: Any) -> None:

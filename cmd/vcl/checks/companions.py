@@ -12,8 +12,8 @@ from vcl.checks.virtualization import LIBVIRT_URI
 
 SOCKETS = "/run/libvirt"
 _WITHOUT = re.compile(r"^\s*stdio_handler\s*=\s*['\"]file['\"]", re.MULTILINE)
-_WORKERS = re.compile(r"^\s*max_workers\s*=\s*(\d+)", re.MULTILINE)
-_USUAL_WORKERS, _SPARE_WORKERS = 20, 5
+_USUAL_WORKERS = {"min_workers": 5, "max_workers": 20}
+_SPARE_WORKERS = 5
 
 
 def virtlogd(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
@@ -60,24 +60,30 @@ def libvirt_drivers(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
 
 def libvirt_workers(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     """libvirt can pause all guests at once. On a host that is cut off from its storage each pause takes one
-    of its threads until that is back."""
+    of its threads until that is back. Only those count that it has beforehand: all, where vcld can have them
+    started by virt-admin."""
     daemon = "virtqemud" if machine.exists(f"{SOCKETS}/virtqemud-sock") else "libvirtd"
     path = f"/etc/libvirt/{daemon}.conf"
     settings = machine.text(path)
     if len(vcld.nodes) < 2 or settings is None:
         return
-    workers = int(said[1]) if (said := _WORKERS.search(settings)) else _USUAL_WORKERS
+    admin = machine.first(f"{SOCKETS}/virtqemud-admin-sock", f"{SOCKETS}/libvirt-admin-sock")
+    key = "max_workers" if admin and machine.which("virt-admin") else "min_workers"
+    said = re.search(rf"^\s*{key}\s*=\s*(\d+)", settings, re.MULTILINE)
+    workers = int(said[1]) if said else _USUAL_WORKERS[key]
     here = sum((vm.get("status") or {}).get("node") == vcld.version.get("node") for vm in vcld.vms)
     guests = max(here, ceil(len(vcld.vms) / (len(vcld.nodes) - 1)))  # with its share of a lost node's
     if guests + _SPARE_WORKERS <= workers:
         yield Finding(check="libvirt-workers", level=Level.OK, message="libvirt can pause all guests at once")
         return
+    wanted = 2 * guests + _USUAL_WORKERS["max_workers"]
+    lines = " and ".join(f"{each} = {wanted}" for each in sorted({key, "max_workers"}))
     yield Finding(
         check="libvirt-workers",
         level=Level.WARN,
         message=f"libvirt has {workers} threads, and {guests} guests may run here: if this host is cut off, "
         "some may not be paused, and run on without their disks beside their successors",
-        cure=f"set max_workers = {2 * guests + _USUAL_WORKERS} in {path} and restart {daemon}; guests run on",
+        cure=f"set {lines} in {path} and restart {daemon}; guests run on",
     )
 
 

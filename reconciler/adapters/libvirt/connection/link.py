@@ -21,8 +21,8 @@ from typing import TypeVar
 
 import libvirt
 
-from reconciler.adapters.libvirt.connection import eventloop, failures
-from reconciler.adapters.libvirt.connection.options import Options
+from reconciler.adapters.libvirt.connection import daemon_threads, eventloop, failures
+from reconciler.adapters.libvirt.connection.options import SYSTEM, Options
 from reconciler.adapters.libvirt.connection.outstanding import Epoch
 from reconciler.adapters.libvirt.connection.pool import Pool, close, is_alive
 from reconciler.adapters.libvirt.connection.workers import Ticket, Workers
@@ -194,6 +194,8 @@ class Link:
             self._announce(session)
             self._changed(True)
             log.info("libvirt: connected to %s in %.1f s", self._options.uri, session.epoch.took)
+            if self._options.uri == SYSTEM:
+                threading.Thread(target=daemon_threads.start_all, name="libvirt-admin", daemon=True).start()
             session.lost.wait()
             self._why, self._since = "libvirtd does not answer", time.monotonic()
             self._announce(None)

@@ -235,7 +235,9 @@ def test_libvirts_networks_are_missed_where_a_vm_is_in_one(
 @pytest.mark.parametrize("daemon", ["libvirtd", "virtqemud"])
 def test_libvirt_needs_a_thread_for_each_guest_that_may_come(well: Machine, daemon: str) -> None:
     written(f"/run/libvirt/{daemon}-sock", "")(well)
+    written(f"/run/libvirt/{daemon.replace('libvirtd', 'libvirt')}-admin-sock", "")(well)
     written(f"/etc/libvirt/{daemon}.conf", "#max_workers = 200\n")(well)
+    well = replace(well, which=lambda name: f"/usr/bin/{name}")
     few, many = (replace(VCLD, nodes=({},) * 3, vms=({},) * vms) for vms in (30, 40))
     assert [found.level for found in libvirt_workers(well, few)] == [Level.OK]
     assert list(libvirt_workers(well, replace(many, nodes=({},)))) == [], "one node pauses nobody"
@@ -243,6 +245,19 @@ def test_libvirt_needs_a_thread_for_each_guest_that_may_come(well: Machine, daem
     assert f"max_workers = 60 in /etc/libvirt/{daemon}.conf" in found.cure
     written(f"/etc/libvirt/{daemon}.conf", "max_workers = 60\n")(well)
     assert [found.level for found in libvirt_workers(well, many)] == [Level.OK]
+
+
+@pytest.mark.parametrize("lacks", ["virt-admin", "its socket"])
+def test_threads_that_vcld_cannot_have_started_do_not_count(well: Machine, lacks: str) -> None:
+    if lacks == "virt-admin":
+        written("/run/libvirt/libvirt-admin-sock", "")(well)
+    well = replace(well, which=lambda name: None if name == lacks else f"/usr/bin/{name}")
+    vcld = replace(VCLD, nodes=({},) * 3, vms=({},) * 20)
+    written("/etc/libvirt/libvirtd.conf", "max_workers = 40\n")(well)
+    [found] = libvirt_workers(well, vcld)
+    assert "set max_workers = 40 and min_workers = 40 in" in found.cure
+    written("/etc/libvirt/libvirtd.conf", "max_workers = 40\nmin_workers = 40\n")(well)
+    assert [found.level for found in libvirt_workers(well, vcld)] == [Level.OK]
 
 
 def test_qemu_needs_its_driver_for_pools_in_ceph(well: Machine) -> None:
