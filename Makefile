@@ -27,8 +27,11 @@ layers: install ## import-linter
 compiled: install
 	@$(BIN)/pytest --collect-only -qq > /dev/null 2>&1 || true
 
+# A test that hangs ends the run after 20 minutes and shows where it stood. A new worker would only hang in it again.
+BOUNDED = -o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true --max-worker-restart 0
+
 unit: install ## the quick tests; four at a time, since many wait
-	$(BIN)/pytest -n 4 -m "not slow and not libvirt and not ceph"
+	$(BIN)/pytest $(BOUNDED) -n 4 -m "not slow and not libvirt and not ceph"
 
 shaken: install ## the quick tests with pauses and stalls at random, which show races and flakes
 	$(BIN)/python -m pytest -p tests.shaking -n 6 -m "not slow and not libvirt and not ceph"
@@ -44,8 +47,8 @@ changed: lint types layers ## the tests near a change, but for real guests: of w
 REAL = $$(grep -rlE 'mark\.(libvirt|ceph)' tests --include='test_*.py' | sort)
 
 test: check ## everything, with real libvirt, QEMU and Ceph; three at a time, since most wait
-	$(BIN)/pytest -n 4 -m "slow and not libvirt and not ceph"
-	$(BIN)/pytest -n 3 --dist loadgroup --no-loadscope-reorder -m "libvirt or ceph" $(REAL)
+	$(BIN)/pytest $(BOUNDED) -n 4 -m "slow and not libvirt and not ceph"
+	$(BIN)/pytest $(BOUNDED) -n 3 --dist loadgroup --no-loadscope-reorder -m "libvirt or ceph" $(REAL)
 
 bite: install ## plants faults in the product, and shows which test catches each: five minutes
 	@$(BIN)/python tools/bite.py
