@@ -88,7 +88,8 @@ class Heartbeat:
     fenced or cut off, and has made sure that no guest of the cluster is left on its host. `waits`: the daemon
     has not reached its store since it began, and sees to none of its guests. `machine_id`: of its host, empty
     from versions that do not tell. `pauses_after`: seconds without any answer from outside, after which the
-    node pauses its guests; 0 from versions that wait for longer.
+    node pauses its guests; 0 from versions that wait for longer. `hearsay`, with `empty`: the revision that
+    it hears from a master; 0 also from versions whose `empty` says nothing of work on images.
     """
 
     node: str
@@ -105,6 +106,7 @@ class Heartbeat:
     revision: int = 0
     hears: tuple[str, ...] = ()
     empty: bool = False
+    hearsay: int = 0
     waits: bool = False
     pauses_after: float = 0.0
     power: PowerWord = field(default_factory=PowerWord)

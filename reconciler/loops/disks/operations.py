@@ -1,7 +1,8 @@
 """Work on images that no VM runs on: whoever does it holds them as a VM would (SAFETY rule 6).
 
-Invariant: an image's key is taken under the operation's id, compared with this daemon's session and with no
-fence against this node, before anything happens to the image; a fence on the node ends the operation.
+Invariants: an image's key is taken under the operation's id, compared with this daemon's session and with no
+fence against this node, before anything happens to the image. A node says that nothing is left on it only
+while no operation is under way, and begins none while it may be saying so.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ class ImageOperations:
         self._context = context
         self._kind = kind
         self._again = again
-        self._running: set[str] = set()
+        self._running = context.operations
 
     @asynccontextmanager
     async def holding(
@@ -39,6 +40,8 @@ class ImageOperations:
         ConflictError (when something of `compares` has changed), StoreError."""
         operation = f"{self._kind}-{self._context.ids.uuid()}"
         held = tuple(sorted(map(keys.disk, await with_former(self._context, identities))))
+        if why := self._context.held():
+            raise ConflictError(f"this node may not do it now: {why}", cure="ask again, or another node")
         self._running.add(operation)
         try:
             await self._take(held, vm, operation, compares or {})

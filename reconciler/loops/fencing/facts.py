@@ -100,7 +100,7 @@ class FactReader:
             word=self._word(node, record, session),
             alive=self._alive(sight, host) | ({host.boot_id} if names else set()),
             empty=empty is not None,
-            vouched=vouched(empty, host, machine_of(session), claims, self._written(claims)),
+            vouched=vouched(empty, host, machine_of(session), claims, self._written(claims, at_work)),
             silence=self._silence(sight, record),
             unrenewed=sight is not None and heard(sight, timers) and stands_still(sight, timers),
             dated=self._is_dated(node),
@@ -226,9 +226,11 @@ class FactReader:
         said = sight.heartbeat if sight is not None and heard(sight, self._given.timers) else None
         return said if said is not None and said.empty else None
 
-    def _written(self, claims: Iterable[str]) -> dict[str, int]:
-        """At which revision each VM's claim was written."""
-        return {vm: self._given.views.cache.revision_of(keys.claim(vm)) for vm in claims}
+    def _written(self, claims: Iterable[str], at_work: Mapping[str, Claim]) -> dict[str, int]:
+        """At which revision each VM's claim was written, and the keys of each work on images."""
+        at = self._given.views.cache.revision_of
+        work = {name: max(at(keys.disk(image)) for image in held.disks) for name, held in at_work.items()}
+        return {vm: at(keys.claim(vm)) for vm in claims} | work
 
     def _off(self, sight: Sight) -> bool:
         return sight.heartbeat is not None and sight.heartbeat.boot_id in self._given.switched_off()

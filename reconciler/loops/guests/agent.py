@@ -203,9 +203,8 @@ class Agent:
     def _is_calm(self) -> bool:
         """Whether nothing is under way that could make a guest, or write to an image."""
         states = self._states.values()
-        return not (self._acting or self.turns.under_way or self.migrations.calling) and not any(
-            s.task is not None or s.memory.create_unknown for s in states
-        )
+        busy = self._acting or self.turns.under_way or self.migrations.calling or self._context.operations
+        return not busy and not any(s.task is not None or s.memory.create_unknown for s in states)
 
     async def resync(self) -> None:
         """Look at the whole node: every VM whose domain or records changed, or that is not at rest."""

@@ -87,6 +87,8 @@ class NodeContext:
     whereabouts: Whereabouts | None = None
     """What runs where beside the records; None where nobody else is asked."""
     past: StorePast = field(default_factory=StorePast)
+    operations: set[str] = field(default_factory=set)
+    """The ids of the work on images that is under way here (loops/disks/operations.py)."""
 
     def owns(self, domain: Observed) -> bool:
         """Whether vcl made the domain for this cluster, or one that this node belonged to before."""

@@ -19,6 +19,7 @@ from reconciler.loops.membership.heartbeats import read_heartbeat, send_heartbea
 from reconciler.loops.membership.observations import Observations
 from reconciler.loops.store.views import Views
 from reconciler.planning.fencing.judging import OWN_RENEWALS
+from reconciler.planning.fencing.proofs import hearsay
 from reconciler.planning.membership.liveness import (
     Sight,
     audible,
@@ -327,8 +328,11 @@ class Membership:
 
     def _heartbeat(self) -> Mapping[str, Any]:
         self._sequence += 1
-        hears = (sight.name for sight in self.others() if audible(sight, self._context.timers))
-        body: dict[str, Any] = encode(replace(self._own_heartbeat(), hears=tuple(sorted(hears))))
+        heard = {s.name: s.heartbeat for s in self.others() if audible(s, self._context.timers)}
+        told = hearsay(filter(None, heard.values())) if self.bearing.empty else 0
+        body: dict[str, Any] = encode(
+            replace(self._own_heartbeat(), hears=tuple(sorted(heard)), hearsay=told)
+        )
         return body
 
     def _own_heartbeat(self) -> Heartbeat:

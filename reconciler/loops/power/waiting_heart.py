@@ -16,6 +16,7 @@ from reconciler.loops.host.supervisor import Life
 from reconciler.loops.membership.heartbeats import read_heartbeat, send_heartbeat
 from reconciler.loops.power.orders import OrderKeeper
 from reconciler.planning.fencing.homecoming import LastRun
+from reconciler.planning.fencing.proofs import hearsay
 from reconciler.planning.membership.liveness import mesh_peers
 from reconciler.planning.timers import Timers
 from reconciler.ports.clock import Clock
@@ -57,7 +58,7 @@ class WaitingHeart:
         """As PowerDown.word."""
         self._context = context
         self._number = context.number
-        self._words: dict[str, PowerWord] = {}
+        self._said: dict[str, Heartbeat] = {}
         peers = mesh_peers(context.node, context.last.members)
         self._heard = dict.fromkeys(peers, context.clock.monotonic())
 
@@ -67,7 +68,7 @@ class WaitingHeart:
 
     def words(self) -> Mapping[str, PowerWord]:
         """The last word of every other node that was heard."""
-        return dict(self._words)
+        return {name: said.power for name, said in self._said.items()}
 
     async def run(self) -> None:
         """Listen, and tell: regularly, and at once what is new."""
@@ -106,13 +107,15 @@ class WaitingHeart:
         if heartbeat is None:
             return
         self._heard[name] = self._context.clock.monotonic()
-        self._words[name] = heartbeat.power
+        self._said[name] = heartbeat
         self._context.keeper.hear(heartbeat.power)
 
     def _heartbeat(self) -> Heartbeat:
         context = self._context
         since = context.clock.monotonic() - 2 * context.timers.mesh_silent
         reason = WAITS if self.empty is None else FENCED
+        hears = tuple(sorted(name for name, at in self._heard.items() if at >= since))
+        empty = self.empty is not None and self.empty()
         return Heartbeat(
             node=context.node,
             session=context.last.session,
@@ -121,8 +124,9 @@ class WaitingHeart:
             version=context.version,
             reason=reason,
             waits=self.empty is None,
-            empty=self.empty is not None and self.empty(),
-            hears=tuple(sorted(name for name, at in self._heard.items() if at >= since)),
+            empty=empty,
+            hearsay=hearsay(said for name, said in self._said.items() if name in hears) if empty else 0,
+            hears=hears,
             power=context.keeper.word(*self.looked()),
             health=NodeHealth(store=False, problems=(reason,)),
         )

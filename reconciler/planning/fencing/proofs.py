@@ -97,6 +97,12 @@ def counts(proof: HostProof, record: FenceRecord, alive: frozenset[str]) -> bool
             assert_never(proof)
 
 
+def hearsay(heard: Iterable[Heartbeat]) -> int:
+    """A revision that the store has reached, by the heartbeats of now. Only a master's counts: another daemon
+    may still have its copy of a store in whose place an older one was put back."""
+    return max((said.revision for said in heard if said.master == said.node), default=0)
+
+
 def vouched(
     said: Heartbeat | None,
     host: Machine,
@@ -104,20 +110,22 @@ def vouched(
     claims: Mapping[str, Claim],
     written: Mapping[str, int],
 ) -> frozenset[str]:
-    """The VMs about which a host's word counts that nothing is left on it; `written`: the revisions of their
-    claims. It is the word of the boot that was fenced, or of a later one that has the node's session (`now`):
-    the blocklist may have shut that one out before it could write its return.
+    """The VMs, and the work on images, about which a host's word counts that nothing is left on it;
+    `written`: the revisions at which both were claimed. It is the word of the boot that was fenced, or of a
+    later one that has the node's session (`now`): the blocklist may have shut that one out before it could
+    write its return.
 
-    When it starts a guest again, it writes the claim first: a claim that is younger than the copy of the
-    store from which it spoke is not what it spoke of. One that waits to be let in has no copy: it speaks of
-    all that its sessions until then have claimed."""
+    When it starts anything again, it writes the claim first, so it speaks of what was written before it
+    spoke. Its own copy of the store ends where it was cut off; the rest it knows by `hearsay`. One that waits
+    to be let in has no copy: it speaks of all VMs that its sessions until then have claimed."""
     if said is None or not said.boot_id:
         return frozenset()
     if said.boot_id != host.boot_id and not (said.boot_id == now.boot_id and now.follows(host)):
         return frozenset()
+    before = frozenset(name for name, revision in written.items() if 0 < revision <= said.hearsay)
     if not said.revision:
-        return frozenset(vm for vm, claim in claims.items() if 0 < claim.session <= said.session)
-    return frozenset(vm for vm in claims if written[vm] <= said.revision)
+        return before.union(vm for vm, claim in claims.items() if 0 < claim.session <= said.session)
+    return before.union(vm for vm in claims if written[vm] <= said.revision)
 
 
 def covers(proof: Blocklisted, order: FenceOrder) -> bool:

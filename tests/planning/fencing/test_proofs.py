@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from reconciler.planning.fencing.proofs import Need, missing_words, needs_of, unproven, vouched
+from reconciler.planning.fencing.proofs import Need, hearsay, missing_words, needs_of, unproven, vouched
 from reconciler.planning.membership.machines import Machine
 from reconciler.resources.fencing import FenceCause, FenceRecord, PoweredOff
 from reconciler.resources.membership import Heartbeat
@@ -44,6 +44,22 @@ def test_a_word_counts_for_what_was_claimed_before_it() -> None:
     assert vouched(replace(EMPTY, revision=45), HOST, HOST, claims, written) == {"old"}
     assert vouched(EMPTY, HOST, HOST, claims, written) == {"old"}
     assert vouched(replace(EMPTY, session=6), HOST, HOST, claims, written) == {"old", "new"}
+
+
+@pytest.mark.parametrize("copy", [0, 30])
+def test_hearsay_carries_a_word_beyond_the_copy_and_to_work_on_images(copy: int) -> None:
+    claims = dict.fromkeys(("old", "new"), replace(WEB, session=0))
+    written = {"old": 45, "new": 46, "snapshot of db": 20, "rollback of db": 46}
+    said = replace(EMPTY, revision=copy)
+    assert vouched(said, HOST, HOST, claims, written) == frozenset()
+    assert vouched(replace(said, hearsay=45), HOST, HOST, claims, written) == {"old", "snapshot of db"}
+
+
+def test_hearsay_is_a_master_s_revision() -> None:
+    master = replace(EMPTY, node="r2", master="r2", revision=45)
+    of_a_newer_store = replace(master, node="r3", revision=5000)
+    assert hearsay([master, of_a_newer_store]) == 45
+    assert hearsay([of_a_newer_store]) == 0
 
 
 def test_another_boot_and_silence_say_nothing() -> None:
