@@ -3,13 +3,10 @@ Its word that nothing is left on it counts all the same, and it comes back witho
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
-from reconciler.sim.disks import SimDisks
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_migrate, ask_where_it_is
 from reconciler.sim.world import World
 from tests.sim.site.site import NODES, Site
@@ -91,15 +88,9 @@ def test_a_host_that_never_heard_that_its_claim_was_written(site, restarted):
 
 
 @restarts
-def test_a_host_at_work_on_a_file_keeps_it_until_that_has_ended(site, monkeypatch, restarted):
-    host, world, slow, take = site.owner(), site.world, [True], SimDisks.take
-
-    async def slowly(*words):
-        while slow:
-            await asyncio.sleep(1.0)
-        await take(*words)
-
-    monkeypatch.setattr(SimDisks, "take", slowly)
+def test_a_host_at_work_on_a_file_keeps_it_until_that_has_ended(site, restarted):
+    host, world, files = site.owner(), site.world, site.cluster.files
+    files.shares, files.copy_seconds = False, 3600.0 if restarted else 45.0
     stopped(site)
     ask_where_it_is(site.cluster, host, "web", "snapshot", lambda loops: loops.snapshots.take("web"))
     world.run_for(2.0)
@@ -110,5 +101,4 @@ def test_a_host_at_work_on_a_file_keeps_it_until_that_has_ended(site, monkeypatc
     if restarted:
         world.node(host).kill()
         world.node(host).start()
-    slow.clear()
     assert all_goes_on(site, host)
