@@ -131,7 +131,7 @@ class DiskPeople:
 
     def _purge(self, node: str, vms: tuple[str, ...] = (*VMS, *CLONES, BASE, BASE)) -> None:
         vm = self._random.choice(vms)
-        self._files.deleted(_path(vm))
+        self._files.deleted(node, _path(vm))
         ask_to_delete(self._cluster, node, Kind.VIRTUAL_MACHINE, vm)
 
     def _small(self, vm: str, **fields: str) -> bytes:

@@ -260,7 +260,7 @@ class Ancestry:
         self._authored: list[tuple[str, str, bytes]] = []
         self._old: set[tuple[str, bytes]] = set()
         self._older_store: set[tuple[str, bytes]] = set()
-        self._deleted: dict[str, float] = {}
+        self._deleted: dict[tuple[str, str], float] = {}
         cluster.watchers.append(self._written)
 
     def look(self) -> None:
@@ -276,7 +276,10 @@ class Ancestry:
                 if not keeps_conflict(path) and seen.get(path) is not data:
                     before = seen.get(path, self._gone.get((name, path)))
                     self._parents.setdefault((path, data), {before})
-            self._gone.update({(name, path): seen[path] for path in seen if path not in files})
+            for path in seen.keys() - files.keys():
+                self._gone[name, path] = seen[path]
+                if self._deleting(name, path):
+                    self._removed.setdefault(path, set()).add(seen[path])
             self._seen[name] = dict(files)
 
     def _written(self, node: str, path: str, data: bytes | None) -> None:
@@ -293,9 +296,13 @@ class Ancestry:
             if self._older_store and (loops is None or loops.frozen() or not loops.manifests.compared):
                 self._older_store.add((path, data))
 
-    def deleted(self, path: str) -> None:
-        """A user deletes by name what the file defines, whatever the cluster has of it by now."""
-        self._deleted[path] = self._cluster.world.now
+    def deleted(self, node: str, path: str) -> None:
+        """A user deletes by name what the file defines, whatever the cluster has of it by now. The file that
+        the command removes counts as removed by him, however late the store hears of it."""
+        self._deleted[node, path] = self._cluster.world.now
+
+    def _deleting(self, node: str, path: str) -> bool:
+        return self._cluster.world.now - self._deleted.get((node, path), -PATIENCE) < PATIENCE
 
     def _had(self, path: str, data: bytes) -> bool:
         """Whether the store has had the text, as far as it knows itself: an older one may have been put back
@@ -363,7 +370,7 @@ class Ancestry:
         if data is not None and (path, data) in self._old:
             self.broken.append(f"{path}: {_short(before)} was replaced by the old copy {_short(data)}")
         if data is None:
-            if self._cluster.world.now - self._deleted.get(path, -PATIENCE) < PATIENCE:
+            if any(self._deleting(node, path) for node in self._seen):
                 return
             if before not in self._removed.get(path, ()) and not self._is_ancestor_of_removed(path, before):
                 self.broken.append(f"{path}: {_short(before)} was deleted, and nobody who had it removed it")

@@ -10,7 +10,7 @@ from reconciler.loops.manifests.reader import digest
 from reconciler.resources import keys
 from reconciler.resources.texts import Replaced, pack
 from reconciler.resources.transactions import Put, Txn
-from reconciler.sim.scenarios.invariants import Ancestry
+from reconciler.sim.scenarios.invariants import PATIENCE, Ancestry
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
@@ -45,6 +45,18 @@ def test_an_edit_by_somebody_who_had_not_seen_the_last_one_is_found(cluster, aud
 def test_a_deletion_that_nobody_made_is_found(audit) -> None:
     audit.stored(PATH, None)
     assert audit.broken == ["web.yaml: '# second' was deleted, and nobody who had it removed it"]
+
+
+@pytest.mark.parametrize(("on", "after", "found"), [("r1", 0, 0), ("r2", 0, 1), ("r1", PATIENCE, 1)])
+def test_a_file_that_vcl_delete_removed_may_leave_the_store_much_later(cluster, audit, on, after, found):
+    """Its host may be fenced for long. What goes on another host, or after the command, is not excused."""
+    audit.deleted(on, PATH)
+    cluster.world.run_for(after)
+    del cluster.hosts["r1"].directory.files[PATH]
+    audit.look()
+    cluster.world.run_for(2 * PATIENCE)
+    audit.stored(PATH, None)
+    assert len(audit.broken) == found
 
 
 def test_a_saved_text_that_is_nowhere_is_found(cluster, audit) -> None:
