@@ -46,6 +46,7 @@ _MEANWHILE = (
     "somebody saved it on another node at the same time, and that counts; what you applied is kept beside it "
     "as a conflict file"
 )
+_PENDING = "its manifest is removed, and the deletion goes on, but the store may not have it yet"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -167,7 +168,11 @@ class Manifests:
                 self._sync.withdraw(key)
                 raise
             self._sync.wake()
-            await self._sync.round()
+            try:
+                await self._sync.round()
+            except VclError as error:
+                error.message = f"{key}: {_PENDING}: {error.message}"
+                raise
             self._require_begun(key)
 
     async def files(self) -> tuple[FileReport, ...]:

@@ -10,7 +10,7 @@ from hashlib import sha256
 import pytest
 
 from reconciler.ports.manifests import ApplyInput, ApplyOutcome, ApplyResult
-from reconciler.resources.errors import ConflictError, ManifestDirectoryError, NotFound
+from reconciler.resources.errors import ConflictError, ManifestDirectoryError, NotFound, StoreUnavailable
 from reconciler.resources.kinds import Kind
 from reconciler.resources.manifest import ParsedFile
 from reconciler.sim.store import MemoryStore
@@ -276,6 +276,17 @@ async def test_a_store_that_is_down_leaves_the_file_and_says_so(world: ManifestW
     world.store.down = False
     await world.look()
     assert world.living() == ["web"]
+
+
+async def test_a_deletion_while_the_store_is_down_says_that_it_goes_on(world: ManifestWorld) -> None:
+    await apply(world, vm("web"))
+    world.store.down = True
+    with pytest.raises(StoreUnavailable, match="its manifest is removed, and the deletion goes on"):
+        await world.service.delete("vm", "web", purge=False)
+    assert world.files == {}
+    world.store.down = False
+    await world.look()
+    assert world.living() == []
 
 
 async def test_an_object_that_is_being_deleted_is_not_applied(world: ManifestWorld) -> None:
