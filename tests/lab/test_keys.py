@@ -49,6 +49,9 @@ def test_a_vm_runs_elsewhere_when_its_libvirt_keeps_no_keys_and_people_are_told_
     proof.run("web", "r2")
     before = proof.last("web")
     forget_keys()
+    # libvirtd answers before it has taken its guests back; till then virsh ends one, and says that it failed.
+    proof.until(lambda: node.virsh("domcontrol", "web").strip() == "ok", "libvirtd has its guest back")
+    assert proof.count("web")["web"].number == before.number
     node.virsh("destroy", "web")
     proof.restarts("web", before)
     assert "LibvirtDaemonMissing" in node.vcl("describe", "vm", "web").stdout

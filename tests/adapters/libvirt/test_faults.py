@@ -227,6 +227,27 @@ async def test_guests_and_controller_survive_a_restart_of_libvirtd(
     assert await _listed(controller) == (await domains.seen("survives"),)
 
 
+async def test_a_guest_that_a_new_libvirtd_has_not_taken_back_is_listed_and_can_be_ended(
+    controller: Controller, domains: Domains, vm: Callable[..., StartRequest], libvirtd: Any
+) -> None:
+    """libvirtd kills it, and then answers that there is no such domain."""
+    request = vm("stuck")
+    await domains.start(request)
+    await domains.resume("stuck")
+    before, (qemu,) = await domains.seen("stuck"), libvirtd.guests()
+    await asyncio.to_thread(libvirtd.kill)
+    qemu.signal(signal.SIGSTOP)
+    try:
+        await asyncio.to_thread(libvirtd.start)
+        (seen,) = await _listed(controller)
+        assert (seen.uid, seen.incarnation) == (request.uid, before.incarnation)
+        await controller.lifecycle.destroy("stuck", uid=request.uid, timeout=60)
+        await domains.gone("stuck", request.uid)
+        assert not qemu.alive()
+    finally:
+        qemu.signal(signal.SIGCONT)
+
+
 async def test_a_guest_killed_while_libvirtd_was_down_has_crashed(
     controller: Controller, domains: Domains, vm: Callable[..., StartRequest], libvirtd: Any
 ) -> None:
