@@ -213,10 +213,9 @@ async def test_a_writable_file_in_a_directory_without_rights_is_refused(public: 
 
 
 async def test_a_read_only_file_system_is_refused(tmp_path: Path) -> None:
-    look = f'"{sys.executable}" "{CHILD}" look "{tmp_path}/vcl/store.db" x'
+    look, new = (f'"{sys.executable}" "{CHILD}" look "{tmp_path}/{at}/store.db" x' for at in ("vcl", "new"))
     script = (
-        f'mount -t tmpfs tmpfs "{tmp_path}" && {look} && mount -o remount,ro "{tmp_path}" && {look}'
-        f" && {look.replace('/vcl/', '/new/')}"
+        f'mount -t tmpfs tmpfs "{tmp_path}" && {look} && mount -o remount,ro "{tmp_path}" && {look} && {new}'
     )
     process = await asyncio.create_subprocess_exec(
         *PRIVATE_MOUNTS, "sh", "-c", script, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL
