@@ -2,8 +2,8 @@
 store accepts: the record of a disk comes before its image.
 
 Judged by the manifest, not by the code that decides: an image that the VM had, under its former name too, is
-still one of its disks, or given up by name. A new disk that is called as a purged image gives up one (rule
-23).
+still one of its disks, or given up by name. A disk that gives up its own image answers for no other. A new
+disk that is called as a purged image gives up one (rule 23).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace
-from reconciler.resources.records import SpecRecord, VolumeRecord, load
+from reconciler.resources.records import Pin, SpecRecord, VolumeRecord, load
 from reconciler.resources.transactions import Txn
 
 SPECS = keys.spec(Kind.VIRTUAL_MACHINE, "")
@@ -28,35 +28,46 @@ class DiskAudit:
     def __init__(self, read: Read) -> None:
         self.broken: list[str] = []
         self._read = read
-        self._disks: set[str] = set()
-        self._given_up: dict[tuple[str, str], set[str]] = {}
-        """By VM and image that was begun, what was given up for it."""
+        self._given_up: dict[str, dict[str, set[str]]] = {}
+        """By VM and image that it has not run with yet, what was given up for that."""
+        self.begin_anew()
+
+    def begin_anew(self) -> None:
+        """Of the store that is in place. It tells of a record only when the one before is gone."""
+        self._places = {key: load(DiskPlace, value) for key, value in self._read(keys.PLACES).items()}
 
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
+        for key in txn.deletes:
+            self._places.pop(key, None)
         for put in txn.puts:
-            if not put.key.startswith(keys.PLACES):
-                continue
-            place = load(DiskPlace, put.value)
-            if not place.identity and not place.left:  # it is about to be made
-                self._judge(keys.owner_of(put.key), place, first=put.key not in self._disks)
-            self._disks.add(put.key)
+            if put.key.startswith(keys.PINS):
+                self._given_up.pop(load(Pin, put.value).uid, None)
+            elif put.key.startswith(keys.PLACES):
+                place = load(DiskPlace, put.value)
+                if not place.identity and not place.left:  # it is about to be made
+                    self._judge(keys.owner_of(put.key), place, self._places.get(put.key))
+                self._places[put.key] = place
 
-    def _judge(self, uid: str, new: DiskPlace, *, first: bool) -> None:
-        """`first`: the disk had no record before."""
+    def _judge(self, uid: str, new: DiskPlace, before: DiskPlace | None) -> None:
+        """`before`: the record that the disk had."""
         records = [load(SpecRecord, value) for value in self._read(SPECS).values()]
         record = next((record for record in records if record.metadata.uid == uid), None)
         disks = record.spec.get("disks", ()) if record is not None else ()
         named = {disk["replaces"] for disk in disks if "replaces" in disk}
-        given_up = named.union(*(self._given_up.get((uid, where), ()) for where in named))
-        self._given_up[uid, new.where] = given_up
-        unasked = first and not named
-        for owner in (uid, *(self._former(record, records) if record is not None and unasked else ())):
-            for value in self._read(keys.places(owner)).values():
-                old = load(DiskPlace, value)
-                had = old.identity and not old.left and old.where != new.where
-                if had and old.where not in given_up and not any(_is(disk, old) for disk in disks):
-                    self.broken.append(f"{uid} gets the new image {new.where}, and had {old.where}")
+        unasked = before is None and not named
+        owners = (uid, *(self._former(record, records) if record is not None and unasked else ()))
+        places = (load(DiskPlace, v) for owner in owners for v in self._read(keys.places(owner)).values())
+        lost = {old.where for old in places if _has(old) and not any(_is(disk, old) for disk in disks)}
+        lost.discard(new.where)
+        earlier = self._given_up.setdefault(uid, {})
+        if before is not None and _has(before):
+            if before.where in named:  # it stands for that one: the others are disks that were taken out
+                earlier.setdefault(before.where, set()).update(lost)
+            lost.add(before.where)
+        earlier[new.where] = named.union(*(earlier.get(where, ()) for where in named))
+        for where in sorted(lost - earlier[new.where]):
+            self.broken.append(f"{uid} gets the new image {new.where}, and had {where}")
         for key, value in self._read(keys.VOLUMES).items():
             if unasked and key.endswith(f"/{new.image}") and load(VolumeRecord, value).trashed:
                 self.broken.append(f"{uid} gets the new image {new.where}, and {key} is in the trash")
@@ -68,6 +79,11 @@ class DiskAudit:
         paths = {each.source.path for each in records if each.metadata.uid == record.instead.uid}
         back = any(self._read(keys.manifest(path)) for path in paths - {record.source.path})
         return () if back else (record.instead.uid,)
+
+
+def _has(place: DiskPlace) -> bool:
+    """Whether it was made, and the VM has not run without it."""
+    return bool(place.identity) and not place.left
 
 
 def _is(disk: Mapping[str, Any], old: DiskPlace) -> bool:

@@ -108,6 +108,7 @@ class Invariants:
                 self._follow_image(item.key, load(DiskClaim, item.value))
         texts = {keys.manifest_path(item.key): item.value for item in store.list(keys.MANIFESTS).items}
         self.files.begin_anew(texts)
+        self.disks.begin_anew()
         if self._cluster.site is not None:
             for qemu in self._cluster.site.qemus:
                 qemu.unrecorded = True

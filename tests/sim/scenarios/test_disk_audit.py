@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
+
+import pytest
 
 from reconciler.resources import keys
 from reconciler.resources.places import DiskPlace
-from reconciler.resources.records import dump
+from reconciler.resources.records import Pin, dump
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.scenarios.disk_audit import SPECS, DiskAudit
+
+ROOT = DiskPlace(disk="root", pool="fast", image="first", identity="2")
 
 
 class Store:
     """`web` has run with its disk `system` on ceph/old."""
 
-    def __init__(self) -> None:
-        had = DiskPlace(disk="system", pool="ceph", image="old", identity="1")
-        self.values = {keys.place("u1", "system"): dump(had)}
+    def __init__(self, *more: DiskPlace) -> None:
+        had = (DiskPlace(disk="system", pool="ceph", image="old", identity="1"), *more)
+        self.values = {keys.place("u1", each.disk): dump(each) for each in had}
         self.audit = DiskAudit(lambda prefix: {k: v for k, v in self.values.items() if k.startswith(prefix)})
 
     def begins(self, image: str, **more: str) -> list[str]:
@@ -40,3 +45,39 @@ def test_an_image_stays_given_up_when_what_replaces_it_is_replaced_before_it_is_
     store = Store()
     assert store.begins("new", replaces="ceph/old") == []
     assert store.begins("newer", replaces="ceph/new") == []
+
+
+@pytest.mark.parametrize("image", ["fast/first", "ceph/new"])
+def test_a_new_image_in_place_of_the_disks_own_is_found(image: str) -> None:
+    pool, name = image.split("/")
+    store = Store(replace(ROOT, pool=pool, image=name))
+    assert store.begins("new", replaces="ceph/old") == [f"u1 gets the new image ceph/new, and had {image}"]
+
+
+def test_a_disk_that_gives_up_its_own_image_answers_for_no_other_also_at_its_second_try() -> None:
+    store = Store(ROOT)
+    assert store.begins("new", replaces="fast/first") == []
+    assert store.begins("new", replaces="fast/first") == []
+
+
+def test_a_disk_that_the_vm_has_run_without_answers_for_what_it_had_instead() -> None:
+    assert Store(replace(ROOT, left=True)).begins("new", replaces="fast/first") == [
+        "u1 gets the new image ceph/new, and had ceph/old"
+    ]
+
+
+def test_an_image_with_which_the_vm_runs_again_is_given_up_no_more() -> None:
+    store = Store()
+    assert store.begins("new", replaces="ceph/old") == []
+    pin = Pin(uid="u1", machine="q35", domain_uuid="u1")
+    store.audit.committed(Txn(id="runs", puts=(Put(key=keys.pin("web"), value=dump(pin)),)))
+    assert store.begins("newer", replaces="ceph/new") == [
+        "u1 gets the new image ceph/newer, and had ceph/old"
+    ]
+
+
+def test_the_records_of_a_store_that_is_put_back_count() -> None:
+    store = Store()
+    store.values[keys.place("u1", "root")] = dump(ROOT)
+    store.audit.begin_anew()
+    assert store.begins("new", replaces="ceph/old") == ["u1 gets the new image ceph/new, and had fast/first"]
