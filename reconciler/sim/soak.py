@@ -153,7 +153,7 @@ class _Run:
         self._world = world
         self._site = SiteCeph(world) if plan.fencing else None
         self._cluster = SimCluster(world, names, parse, site=self._site, fencers=_fencers(self._site, people))
-        self._invariants = Invariants(self._cluster)
+        self._invariants = Invariants(self._cluster, rest=True)
         self._users = Users(self._cluster, self._invariants.files, plan.seed, disks=plan.disks)
         self._technicians = Technicians(self._cluster, plan.seed)
         self._storekeepers = Storekeepers(self._cluster, self._invariants, plan.seed)

@@ -74,6 +74,7 @@ def destroy(cluster: SimCluster, name: str, on: str = "") -> None:
     """`virsh destroy` on that host, or on every one that has the guest."""
     for host, guest in _alive(cluster, name):
         if on in ("", host):
+            cluster.ended_by_hand.add(guest.incarnation)
             put(cluster, host, end(guest, ExitReason.DESTROYED))
 
 

@@ -58,7 +58,7 @@ class DiskAudit:
         unasked = before is None and not named
         owners = (uid, *(self._former(record, records) if record is not None and unasked else ()))
         places = (load(DiskPlace, v) for owner in owners for v in self._read(keys.places(owner)).values())
-        lost = {old.where for old in places if _has(old) and not any(_is(disk, old) for disk in disks)}
+        lost = {old.where for old in places if _has(old) and not any(is_image(disk, old) for disk in disks)}
         lost.discard(new.where)
         earlier = self._given_up.setdefault(uid, {})
         if before is not None and _has(before):
@@ -86,7 +86,7 @@ def _has(place: DiskPlace) -> bool:
     return bool(place.identity) and not place.left
 
 
-def _is(disk: Mapping[str, Any], old: DiskPlace) -> bool:
+def is_image(disk: Mapping[str, Any], old: DiskPlace) -> bool:
     """Whether the disk is that image."""
     named = disk.get("image") == old.image or (disk["name"] == old.disk and "image" not in disk)
     return bool(named and disk.get("pool", old.pool) == old.pool)

@@ -8,9 +8,11 @@
 * What the store has of a file is replaced or removed only by somebody who had seen it, never by an old copy
   that was put back, and only in a transaction that keeps the text.
 * A VM that has run gets no new image in place of one that it had, unless its manifest gives that up.
+* A purge takes only images that its VM had made, and that are no disk of another.
 * At most one guest writes to a file, and none to one in the trash, or on which others are built.
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
+* In a random run, no guest is ended or moved for nothing.
 * No loop fails, and none repeats itself without a pause.
 """
 
@@ -30,6 +32,8 @@ from reconciler.resources.texts import read
 from reconciler.resources.transactions import Committed, Txn, TxnResult
 from reconciler.sim.guests.guests import Guest, Life
 from reconciler.sim.scenarios.disk_audit import DiskAudit
+from reconciler.sim.scenarios.purge_audit import PurgeAudit
+from reconciler.sim.scenarios.rest_audit import RestAudit
 from reconciler.sim.scenarios.writer_audit import WriterAudit, file_trouble
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import SimulationError
@@ -49,15 +53,15 @@ class InvariantBroken(SimulationError):
 
 class Invariants:
     """Attached to a cluster from now on: the run ends with InvariantBroken at the first event that breaks
-    one of them."""
+    one of them. `rest`: people do no more than those of a random run (rest_audit.py)."""
 
-    def __init__(self, cluster: SimCluster) -> None:
+    def __init__(self, cluster: SimCluster, *, rest: bool = False) -> None:
         self.files = Ancestry(cluster)
         self.writers = WriterAudit(cluster.site, cluster.nodes) if cluster.site is not None else None
-        self.disks = DiskAudit(
-            lambda prefix: {item.key: item.value for item in cluster.world.storage.cluster.list(prefix).items}
-        )
         self._cluster = cluster
+        self.disks = DiskAudit(self._read)
+        self.purges = PurgeAudit(self._read)
+        self.rest = RestAudit(cluster, self._read) if rest else None
         self._broken: list[str] = []
         self._holders: dict[int, str] = {}
         self._epoch = 0
@@ -82,7 +86,9 @@ class Invariants:
         self._let_in_empty(fenced)
         self._no_loop_failed()
         self.files.look()
-        broken = [*self._broken, *self.files.broken, *self.disks.broken]
+        broken = [*self._broken, *self.files.broken, *self.disks.broken, *self.purges.broken]
+        if self.rest is not None:
+            broken += self.rest.broken
         if self.writers is not None:
             self.writers.look()
             broken += self.writers.broken
@@ -109,9 +115,14 @@ class Invariants:
         texts = {keys.manifest_path(item.key): item.value for item in store.list(keys.MANIFESTS).items}
         self.files.begin_anew(texts)
         self.disks.begin_anew()
+        if self.rest is not None:
+            self.rest.begin_anew()
         if self._cluster.site is not None:
             for qemu in self._cluster.site.qemus:
                 qemu.unrecorded = True
+
+    def _read(self, prefix: str) -> dict[str, bytes]:
+        return {item.key: item.value for item in self._cluster.world.storage.cluster.list(prefix).items}
 
     # -- what nodes believe and run --------------------------------------------------------------------
 
@@ -126,6 +137,8 @@ class Invariants:
         given = (hosts, fenced, len(self._zombies))
         if given != self._given:
             self._given, self._runs = given, list(self._running(hosts, fenced))
+            if self.rest is not None:
+                self.rest.look(hosts)
             first: dict[str, str] = {}
             for name, guest in self._runs:
                 other = first.setdefault(guest.name, name)
@@ -184,6 +197,9 @@ class Invariants:
         if not isinstance(result, Committed):
             return
         self.disks.committed(txn)
+        self.purges.committed(txn)
+        if self.rest is not None:
+            self.rest.committed(txn)
         compared = {compare.key for compare in txn.compares}
         for key in (*(put.key for put in txn.puts), *txn.deletes):
             if key.startswith(MASTERS) and keys.EPOCH not in compared:

@@ -161,6 +161,8 @@ class SimCluster:
         self.hosts: dict[str, Host] = {}
         self.nodes: dict[str, str] = {}
         """By each name that a host has had, which one it is."""
+        self.ended_by_hand: set[str] = set()
+        """The incarnations of guests that people have destroyed."""
         self.watchers: list[Callable[[str, str, bytes | None], None]] = []
         """Told of each `save`, before it happens."""
         self._parse = parse

@@ -1,0 +1,94 @@
+"""Whether vcl ends or moves a guest for nothing.
+
+It knows the reasons that a random run gives, not all that there are. For an end: the VM is deleted or told to
+stop, or its node is fenced or drained. For a move: a person asks for it, or one of its two nodes is drained
+or brought back. A daemon may act on old news, so a reason counts for a while after its end.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from reconciler.resources import keys
+from reconciler.resources.domains import ExitReason, PauseReason
+from reconciler.resources.kinds import Kind
+from reconciler.resources.migrations import MigrationRecord
+from reconciler.resources.records import Intent, NodeIntent, SpecRecord, load
+from reconciler.resources.transactions import Txn
+from reconciler.sim.guests.guests import Arrival, Guest, Life
+from reconciler.sim.scenarios.disk_audit import SPECS, Read
+from reconciler.sim.site.cluster import SimCluster
+
+LATE = 30.0
+"""Seconds for which a reason counts after its end."""
+OF_VMS, OF_NODES = keys.intent(Kind.VIRTUAL_MACHINE, ""), keys.intent(Kind.NODE, "")
+SOURCES = (SPECS, OF_VMS, OF_NODES, keys.FENCES)
+
+
+class RestAudit:
+    """`broken`: what happened that must not."""
+
+    def __init__(self, cluster: SimCluster, read: Read) -> None:
+        self.broken: list[str] = []
+        self._cluster = cluster
+        self._read = read
+        self._running: set[tuple[str, str]] = set()
+        """By host and incarnation."""
+        self._moves: set[str] = set()
+        self._living: set[str] = set()
+        self._standing: set[str] = set()
+        """The keys that give a reason."""
+        self._ended: dict[str, float] = {}
+        """When such a key gave it last; by uid, when a VM was not there last, which a file may bring back."""
+
+    def begin_anew(self) -> None:
+        """Take the reasons of the store that is in place."""
+        records = [load(SpecRecord, value).metadata for value in self._read(SPECS).values()]
+        living = {each.uid for each in records if not each.deletion_timestamp}
+        stops = {key for key, value in self._read(OF_VMS).items() if load(Intent, value).run == "Stop"}
+        drains = {key for key, value in self._read(OF_NODES).items() if _moves_vms(load(NodeIntent, value))}
+        standing = {*stops, *drains, *self._read(keys.FENCES)}
+        ended = (self._standing - standing) | (living - self._living)
+        self._ended |= dict.fromkeys(ended, self._cluster.world.now)
+        self._living, self._standing = living, standing
+
+    def committed(self, txn: Txn) -> None:
+        """Look at what was written."""
+        if any(key.startswith(SOURCES) for key in (*(put.key for put in txn.puts), *txn.deletes)):
+            self.begin_anew()
+        by_master = any(compare.key == keys.EPOCH for compare in txn.compares)
+        for put in txn.puts:
+            if put.key.startswith(keys.MIGRATIONS) and put.key not in self._moves:
+                self._moves.add(put.key)
+                move = load(MigrationRecord, put.value)
+                if by_master and not self._any(OF_NODES + move.source, OF_NODES + move.target):
+                    self.broken.append(f"vm {move.vm} is moved from {move.source} for nothing")
+
+    def look(self, hosts: Mapping[str, Sequence[Guest]]) -> None:
+        """At the guests of each host, whenever one has changed."""
+        for host, guests in hosts.items():
+            for guest in guests:
+                run = host, guest.incarnation
+                if guest.life is Life.ALIVE and guest.pause is PauseReason.NONE:
+                    self._running.add(run)
+                elif guest.life is Life.ENDED and run in self._running:
+                    self._running.remove(run)
+                    if self._by_vcl(guest) and not self._has_reason(host, guest):
+                        self.broken.append(f"vm {guest.name} was ended on {host} for nothing")
+
+    def _by_vcl(self, guest: Guest) -> bool:
+        told = guest.exit in (ExitReason.SHUTDOWN, ExitReason.DESTROYED) and guest.arrival is not Arrival.LEFT
+        return told and guest.incarnation not in self._cluster.ended_by_hand
+
+    def _has_reason(self, host: str, guest: Guest) -> bool:
+        names = [node for node, each in self._cluster.nodes.items() if each == host]
+        of_node = [key for node in names for key in (keys.fence(node), OF_NODES + node)]
+        return guest.uid not in self._living or self._any(guest.uid, OF_VMS + guest.name, *of_node)
+
+    def _any(self, *reasons: str) -> bool:
+        since = self._cluster.world.now - LATE
+        return any(each in self._standing or self._ended.get(each, since) > since for each in reasons)
+
+
+def _moves_vms(intent: NodeIntent) -> bool:
+    return bool(intent.drain or intent.maintenance or intent.shutdown or intent.bring_back)

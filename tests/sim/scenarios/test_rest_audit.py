@@ -1,0 +1,94 @@
+"""The audit of needless ends and moves: it lets pass what people ask for, and finds what nobody did."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+import pytest
+
+from reconciler.loops.store import views
+from reconciler.planning.guests import lifecycle
+from reconciler.planning.guests.intents import Verb
+from reconciler.planning.power.node_intents import NodeVerb
+from reconciler.resources import keys
+from reconciler.resources.records import Claim, NodeIntent, load
+from reconciler.sim.people import by_hand
+from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
+from reconciler.sim.scenarios.rest_audit import LATE
+from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm, ask_to_migrate
+from reconciler.sim.world import World
+from tests.loops.people import ROOT, People, vm
+
+FILE = "/files/web.root.raw"
+
+
+@pytest.fixture
+def people() -> Iterator[People]:
+    """`web` has run for a while."""
+    with World(seed=3) as world:
+        people = People(world)
+        Invariants(people.cluster, rest=True)
+        people.save("web", vm("web", ROOT))
+        people.runs("web", FILE)
+        world.run_for(LATE)
+        yield people
+
+
+def host(people: People) -> str:
+    return load(Claim, people.stored(keys.claim("web"))).node
+
+
+def moves(people: People, source: str) -> None:
+    people.world.run_until(lambda: host(people) not in ("", source), 60.0, "it is elsewhere")
+    people.world.run_for(5.0)
+    assert people.disks("web") == (FILE,)
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        lambda people: people.save("web", None),
+        lambda people: ask_of_vm(people.cluster, "r1", Verb.STOP, "web"),
+        lambda people: by_hand.destroy(people.cluster, "web"),
+    ],
+    ids=["rm", "vcl stop", "virsh destroy"],
+)
+def test_a_person_may_end_a_guest(people: People, end) -> None:
+    end(people)
+    people.runs("web")
+
+
+def test_a_person_may_move_a_guest(people: People) -> None:
+    source = host(people)
+    ask_to_migrate(people.cluster, "r1", "web")
+    moves(people, source)
+
+
+def test_a_drain_may_move_a_guest(people: People) -> None:
+    source = host(people)
+    ask_of_node(people.cluster, "r1", NodeVerb.DRAIN, source)
+    moves(people, source)
+
+
+@pytest.mark.parametrize("stopped_before", [False, True])
+def test_an_end_for_nothing_is_found(people: People, monkeypatch, stopped_before: bool) -> None:
+    if stopped_before:
+        for verb in (Verb.STOP, Verb.START):
+            ask_of_vm(people.cluster, "r1", verb, "web")
+            people.world.run_for(LATE + 5.0)
+    monkeypatch.setattr(lifecycle, "_runs_here", lambda view: False)
+    with pytest.raises(InvariantBroken, match=f"vm web was ended on {host(people)} for nothing"):
+        people.save("web", vm("web", ROOT, priority="5"), wait=LATE)
+
+
+def test_a_vcl_that_takes_a_cordon_for_a_drain_is_found(people: People, monkeypatch) -> None:
+    right = views.in_force
+
+    def wrong(spec, intent: NodeIntent):
+        return right(spec, replace(intent, drain="d1") if intent != NodeIntent() else intent)
+
+    monkeypatch.setattr(views, "in_force", wrong)
+    ask_of_node(people.cluster, "r1", NodeVerb.CORDON, host(people))
+    with pytest.raises(InvariantBroken, match=f"vm web is moved from {host(people)} for nothing"):
+        people.world.run_for(LATE)
