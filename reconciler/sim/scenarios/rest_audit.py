@@ -1,8 +1,9 @@
 """Whether vcl ends or moves a guest for nothing.
 
 It knows the reasons that a random run gives, not all that there are. For an end: the VM is deleted or told to
-stop, or its node is fenced or drained. For a move: a person asks for it, or one of its two nodes is drained
-or brought back. A daemon may act on old news, so a reason counts for a while after its end.
+stop, or its node is fenced, drained, or cut from the store. For a move: a person asks for it, or one of its
+two nodes is drained or brought back. A daemon may act on old news, so a reason counts for a while after its
+end.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from reconciler.resources.transactions import Txn
 from reconciler.sim.guests.guests import Arrival, Guest, Life
 from reconciler.sim.scenarios.disk_audit import SPECS, Read
 from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.world.links.storage import Reach
 
 LATE = 30.0
 """Seconds for which a reason counts after its end."""
@@ -83,7 +85,12 @@ class RestAudit:
     def _has_reason(self, host: str, guest: Guest) -> bool:
         names = [node for node, each in self._cluster.nodes.items() if each == host]
         of_node = [key for node in names for key in (keys.fence(node), OF_NODES + node)]
-        return guest.uid not in self._living or self._any(guest.uid, OF_VMS + guest.name, *of_node)
+        gone = guest.uid not in self._living
+        return gone or self._any(guest.uid, OF_VMS + guest.name, *of_node) or self._is_cut(host)
+
+    def _is_cut(self, host: str) -> bool:
+        storage, since = self._cluster.world.storage, self._cluster.world.now - LATE
+        return storage.reach(host) is not Reach.OPEN or storage.closed_until.get(host, since) > since
 
     def _any(self, *reasons: str) -> bool:
         since = self._cluster.world.now - LATE

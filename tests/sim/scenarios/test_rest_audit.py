@@ -59,6 +59,12 @@ def test_a_person_may_end_a_guest(people: People, end) -> None:
     people.runs("web")
 
 
+def test_a_host_that_alone_does_not_reach_the_store_may_end_its_guests(people: People) -> None:
+    people.world.storage.cut(host(people))
+    people.runs("web")
+    assert people.world.log.said("this node alone has not reached the store")
+
+
 def test_a_person_may_move_a_guest(people: People) -> None:
     source = host(people)
     ask_to_migrate(people.cluster, "r1", "web")

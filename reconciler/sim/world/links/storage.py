@@ -74,6 +74,8 @@ class Storage:
     def __init__(self, schedule: Schedule, random: Random, say: Say, *, log_size: int = 10_000) -> None:
         self.cluster = _Cluster(log_size=log_size, moved=self._moved)
         self.leases: dict[str, bytes] = {}
+        self.closed_until: dict[str, float] = {}
+        """By node, when a cut or a stall of its way has ended last."""
         self._schedule = schedule
         self._random = random
         self._say = say
@@ -140,6 +142,8 @@ class Storage:
         self._say(f"store: {reach.lower()} for {' '.join(nodes) or 'all'}")
         for node in chosen:
             before, self._ways[node] = self._ways[node], reach
+            if before is not Reach.OPEN:
+                self.closed_until[node] = self._schedule.now
             if before is Reach.OPEN and reach is not Reach.OPEN and node not in self._barred:
                 for lost in list(self._losses.get(node, ())):
                     lost()
