@@ -163,7 +163,7 @@ class DiskWork:
             if info is not None and (has is None or disk.read_only or info.identity in has):
                 parent = await self._parent(pool, info)
                 placing = Placing(record, disk.name, pool, image, parent, disk.read_only, disk.iso)
-                puts |= self.records.found(placing, info, anew=has is not None)
+                puts |= await self.records.found(placing, info, anew=has is not None)
         return puts
 
     async def refuse_start(self, name: str, vm: VirtualMachineSpec | None, prepared: Prepared) -> None:

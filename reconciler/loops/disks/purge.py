@@ -14,9 +14,9 @@ from reconciler.loops.disks.identities import with_former
 from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.past import look
+from reconciler.loops.disks.records import may_be_anothers
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext
-from reconciler.loops.store.whereabouts import outdated
 from reconciler.planning.disks.preparing import name_key, pool_of, require_pool
 from reconciler.planning.disks.purging import Others, pools_naming, spared
 from reconciler.resources import keys
@@ -113,26 +113,21 @@ class Purge:
             return None
         place = views.record(keys.place(meta.uid, disk.name), DiskPlace)
         volume = views.record(keys.volume(pool, name), VolumeRecord)
-        if place is not None:
-            made = place.made and place.where == where(pool, name)
-        else:  # of a version that had no such records
-            made = volume is not None and volume.uid == meta.uid and volume.made_by_vcl
+        if place is None:  # of a version that had no such records
+            place = DiskPlace(disk=disk.name, pool=pool, image=name)
+            if volume is not None and volume.uid == meta.uid:
+                place = replace(place, identity=volume.identity, made=volume.made_by_vcl)
+        made = place.made and place.where == where(pool, name)
         await record_layers(context, pool)
         base = views.record(keys.base(info.identity), BaseRecord)
         asked = sorted(pools_naming(name, others) - {pool})
         places = {(pool, name), *[(each, name) for each in asked if await self._has(each, name, info)]}
         why = spared(places, info.path, others, base, made=made)
-        known = place or volume
-        if not why and known is not None and await self._is_another(meta.name, info, known.identity):
+        if not why and await may_be_anothers(context, meta.uid, place, info):
             why = ANOTHER
         if not why:
             await refuse_unheard(context, meta.name, disk.name, pool, name)
         return _Image(pool=pool, name=name, info=info, volume=volume, why=why)
-
-    async def _is_another(self, vm: str, info: ImageInfo, recorded: str) -> bool:
-        """Whether the image may be a later VM's: a store that was put back has not heard of those."""
-        context = self._context
-        return outdated(context.views, vm) and recorded not in await with_former(context, [info.identity])
 
     async def _has(self, pool: str, name: str, info: ImageInfo) -> bool:
         """Whether another pool may be the image's under another name; one that is away may."""

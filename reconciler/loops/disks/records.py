@@ -14,6 +14,7 @@ from reconciler.loops.disks.identities import with_former
 from reconciler.loops.disks.image_holders import holders_of
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext
+from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, ImageInUse
@@ -36,6 +37,16 @@ class Placing:
     parent: str = ""
     shared: bool = False
     iso: str | None = None
+
+
+async def may_be_anothers(context: NodeContext, uid: str, place: DiskPlace, info: ImageInfo) -> bool:
+    """Whether the image has only the name of the one that the VM `uid` had. What a restore or a person puts
+    in the place of a VM's disk is its own as well; but not if another VM has had that first, or the VM had no
+    such disk meanwhile, or the record is of an older store, which has not heard of later VMs."""
+    volume = context.views.record(keys.volume(place.pool, place.image), VolumeRecord)
+    taken = volume is not None and volume.identity == info.identity and volume.uid != uid
+    doubted = taken or place.left or of_older_store(context.views, keys.place(uid, place.disk))
+    return doubted and place.identity not in await with_former(context, [info.identity])
 
 
 class DiskRecords:
@@ -98,7 +109,7 @@ class DiskRecords:
         known = self._context.views.record(keys.base(identity), BaseRecord)
         return tuple(each for each in known.clones if each != built) if known is not None else ()
 
-    def found(self, placing: Placing, info: ImageInfo, *, anew: bool = False) -> Mapping[str, bytes]:
+    async def found(self, placing: Placing, info: ImageInfo, *, anew: bool = False) -> Mapping[str, bytes]:
         """The records of an image that is there, as far as they change; `anew`: see `refuse_unheard`."""
         context, meta = self._context, placing.record.metadata
         now, node = context.clock.wall(), self.only_node(placing.pool)
@@ -124,10 +135,12 @@ class DiskRecords:
                 node=node,
                 created=now,
             )
+        elif before.made and await may_be_anothers(context, meta.uid, before, info):
+            before = replace(before, made=False)
         parent = placing.parent or before.parent
         iso = placing.iso if known is None else None  # what somebody has written to is no CD
         after = replace(before, identity=info.identity, parent=parent, left=False, iso=iso)
-        if not same or after != before:
+        if not same or after != before or of_older_store(context.views, key):
             puts[key] = dump(after)
         return puts
 

@@ -159,8 +159,13 @@ class Whereabouts:
 def outdated(views: Views, name: str) -> bool:
     """Whether what the store says of the VM's last start is from before a person accepted the store: anything
     may have become of it."""
+    return of_older_store(views, keys.pin(name))
+
+
+def of_older_store(views: Views, key: str) -> bool:
+    """Whether a person has accepted the store, and the record was not written since."""
     learning = views.record(LEARNT, Learning) or Learning()
-    return bool(learning.by) and views.cache.revision_of(keys.pin(name)) <= learning.since
+    return bool(learning.by) and views.cache.revision_of(key) <= learning.since
 
 
 def known_vms(views: Views, *more: str) -> tuple[str, ...]:

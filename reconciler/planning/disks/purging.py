@@ -26,7 +26,7 @@ def spared(
     """Why an image is kept; empty when it goes. `places`: its pool and name, for each name of that pool.
     `made`: for the VM that is purged."""
     if not made:
-        return "it was there before this VM, which only used it"
+        return "it was not made for this VM, which only used it"
     names = [f"VM '{name}'" for name in _named_by(places, path, others)]
     names += [
         f"Image '{name}'"

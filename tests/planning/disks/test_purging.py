@@ -22,7 +22,7 @@ def test_it_goes_when_nobody_else_needs_it():
 
 
 def test_what_was_there_before_stays():
-    assert why(made=False) == "it was there before this VM, which only used it"
+    assert why(made=False) == "it was not made for this VM, which only used it"
 
 
 @pytest.mark.parametrize(

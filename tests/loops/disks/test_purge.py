@@ -1,0 +1,91 @@
+"""A purge of an image that has only the name of the one that was made for the VM (SAFETY rule 23)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from reconciler.sim.world import World
+from tests.loops.people import ROOT, People, vm
+
+FILE = "/files/web.root.raw"
+LOG = "{name: log, size: 1Gi, pool: files}"
+WEBS = "{name: root, size: 1Gi, pool: files, image: web.root, replaces: files/web.root}"
+
+
+@pytest.fixture
+def people() -> Iterator[People]:
+    """`web` has run, and is off."""
+    with World(seed=3) as world:
+        people = People(world)
+        runs_once(people, "web", ROOT)
+        yield people
+
+
+def runs_once(people: People, name: str, disk: str, file: str = FILE) -> None:
+    people.save(name, vm(name, disk))
+    people.runs(name, file)
+    people.save(name, vm(name, disk, runStrategy="Halted"), wait=10.0)
+
+
+def copied_back(people: People) -> None:
+    """A person puts a backup in its place."""
+    people.files.add(FILE, size=people.files.files.pop(FILE).size)
+
+
+def is_kept(people: People, started: bool) -> None:
+    later, trashed = people.files.get(FILE).inode, list(people.files.trashed)
+    if started:
+        runs_once(people, "web", ROOT)
+    people.delete("web")
+    assert people.files.trashed == trashed
+    assert people.files.get(FILE).inode == later
+    assert any("kept files/web.root: " in event for event in people.events("web"))
+
+
+@pytest.mark.parametrize("older_store", [False, True])
+@pytest.mark.parametrize("started", [False, True])
+def test_a_backup_in_its_place_goes_with_the_vm(people: People, started: bool, older_store: bool) -> None:
+    if older_store:
+        people.put_back(people.world.storage.cluster.backup())
+        runs_once(people, "web", ROOT)
+    copied_back(people)
+    if started:
+        runs_once(people, "web", ROOT)
+    people.delete("web")
+    assert people.files.trashed == ["/files/.trash/web.root.raw.1"]
+
+
+@pytest.mark.parametrize("started", [False, True])
+def test_the_disk_of_a_vm_that_an_older_store_has_not_heard_of_stays(people: People, started: bool) -> None:
+    backup = people.world.storage.cluster.backup()
+    people.delete("web")
+    runs_once(people, "later", WEBS)
+    people.delete("later", purge=False)
+    people.put_back(backup)
+    is_kept(people, started)
+
+
+@pytest.mark.parametrize("started", [False, True])
+def test_an_image_stays_that_another_vm_has_had_first(people: People, started: bool) -> None:
+    copied_back(people)
+    runs_once(people, "later", WEBS)
+    people.delete("later", purge=False)
+    is_kept(people, started)
+
+
+def test_an_image_stays_that_came_while_the_vm_had_no_such_disk(people: People) -> None:
+    runs_once(people, "web", LOG.replace("}", ", replaces: files/web.root}"), "/files/web.log.raw")
+    copied_back(people)
+    people.save("web", vm("web", ROOT, LOG))
+    people.runs("web", FILE, "/files/web.log.raw")
+    people.delete("web")
+    assert people.files.trashed == ["/files/.trash/web.log.raw.1"]
+
+
+def test_an_image_that_is_made_after_an_older_store_goes_with_its_vm(people: People) -> None:
+    people.put_back(people.world.storage.cluster.backup())
+    runs_once(people, "db", ROOT, "/files/db.root.raw")
+    people.delete("db")
+    assert people.files.trashed == ["/files/.trash/db.root.raw.1"]
