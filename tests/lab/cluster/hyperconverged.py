@@ -86,6 +86,7 @@ class SpreadStorage(Storage):
         until(self._all_up, 60.0, f"the OSDs are up; see {self._log('osd.0')}")
         if fresh:
             self._make_pools()
+        until(self._managed, 120.0, f"the manager is active; see {self._log('mgr.x')}")
         until(self.clean, 60.0, "every copy of every object is complete")
 
     def complete(self) -> bool:
@@ -168,6 +169,10 @@ class SpreadStorage(Storage):
         with contextlib.suppress(LabFailed, subprocess.TimeoutExpired):
             return bool(self.command("fsid"))
         return False
+
+    def _managed(self) -> bool:
+        """Asked of the monitors: what only the manager answers, such as `pg dump`, times out until then."""
+        return bool(json.loads(self.command("mgr", "stat", "--format", "json"))["available"])
 
     def _all_up(self) -> bool:
         osds = {name: host for name, host in self._places.items() if name.startswith("osd.")}
