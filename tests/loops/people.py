@@ -107,9 +107,15 @@ class People:
                 self.world.node(name).start()
         self.world.run_for(60.0)
 
+    def home(self, name: str) -> str:
+        """The node that has claimed it."""
+        claim = self.stored(keys.claim(name))
+        assert claim is not None
+        return load(Claim, claim).node
+
     def power_cut(self, name: str) -> None:
         """Its host loses its guests."""
-        claim = load(Claim, self.stored(keys.claim(name)) or b"{}")
-        self.world.node(claim.node).power_off()
+        host = self.world.node(self.home(name))
+        host.power_off()
         self.world.run_for(5.0)
-        self.world.node(claim.node).power_on()
+        host.power_on()

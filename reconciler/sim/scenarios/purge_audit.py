@@ -56,14 +56,14 @@ class PurgeAudit:
             self.broken.append(f"{key} is purged with {stone.uid}, which has not had it made")
         known = self._specs.get(keys.disk(stone.identity), {}).values()
         for value in self._read(SPECS).values():
+            if value not in known:
+                continue  # who comes later is told where it went
             record = load(SpecRecord, value)
             uid, disks = record.metadata.uid, record.spec.get("disks", ())
             named = any(keys.volume(disk.get("pool", ""), disk.get("image", "")) == key for disk in disks)
             places = (load(DiskPlace, each) for each in self._read(keys.places(uid)).values())
             has = any(it.identity == stone.identity and is_image(d, it) for it in places for d in disks)
-            if (
-                uid != stone.uid and (has or named) and value in known
-            ):  # who comes later is told where it went
+            if uid != stone.uid and (has or named):
                 self.broken.append(f"{key} is purged with {stone.uid}, and is a disk of {uid}")
 
     def _records(self) -> list[SpecRecord]:

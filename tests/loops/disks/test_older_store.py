@@ -9,7 +9,7 @@ import pytest
 from reconciler.loops.manifests.apply import Manifests
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Claim, SpecRecord, load
+from reconciler.resources.records import SpecRecord, load
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.verbs import ask_where_it_is
@@ -34,10 +34,6 @@ def people() -> Iterator[People]:
         people.runs("web", FILE)
         people.save("web", vm("web", ROOT, runStrategy="Halted"), wait=10.0)
         yield people
-
-
-def home_of(people: People, name: str) -> str:
-    return load(Claim, people.stored(keys.claim(name))).node
 
 
 def order_purge(people: People, on: str, name: str = "web") -> None:
@@ -73,7 +69,7 @@ def test_a_purge_waits_for_a_host_that_is_not_heard_since_an_older_store(people:
     backup = people.world.storage.cluster.backup()
     people.save("web", vm("web", ROOT))
     people.runs("web", FILE)
-    home = home_of(people, "web")
+    home = people.home("web")
     people.put_back(backup, but=home)
     order_purge(people, "r2" if home == "r1" else "r1")
     people.world.run_for(60.0)
@@ -126,7 +122,7 @@ def test_a_start_that_has_waited_for_a_host_heeds_what_that_says_at_last(people:
     backup, before = people.world.storage.cluster.backup(), people.files.get(FILE).size
     people.save("later", vm("later", WEBS))
     people.runs("later", FILE)
-    home = home_of(people, "later")
+    home = people.home("later")
     edit_while_all_are_off(people, later=None, web=vm("web", ROOT.replace("1Gi", size), runStrategy="Always"))
     people.put_back(backup, but=home)
     people.says("web", f"it may run on {home}, not heard since")
@@ -148,8 +144,8 @@ def test_no_guest_gets_an_old_file_while_a_host_is_not_heard(people: People, res
     people.runs("db", DB)
     people.save("later", vm("later", WEBS))
     people.runs("later", FILE)
-    home = home_of(people, "later")
-    assert home != home_of(people, "db")
+    home = people.home("later")
+    assert home != people.home("db")
     people.put_back(backup, but=home)
     here = min(people.cluster.hosts.keys() - {home})
 
@@ -178,7 +174,7 @@ def test_no_guest_gets_a_file_by_its_own_xml_while_a_host_is_not_heard(people: P
     people.runs("later", FILE)
     people.save("db", vm("db", ROOT))
     people.runs("db", DB)
-    home, here = home_of(people, "later"), home_of(people, "db")
+    home, here = people.home("later"), people.home("db")
     people.put_back(backup, but=home)
     own = f"""<domain><devices><disk type='file'><source file='{FILE}'/></disk></devices></domain>"""
     for strategy in ("Halted", "Always"):
@@ -200,7 +196,7 @@ def test_a_file_that_only_the_manifest_of_a_guest_names_is_not_taken_over_with_i
     people.save("db", vm("db", ROOT))
     people.runs("db", DB)
     people.save("db", vm("db", ROOT, data))
-    home, here = home_of(people, "later"), home_of(people, "db")
+    home, here = people.home("later"), people.home("db")
     people.put_back(backup, but=home)
     people.cluster.save(here, "db.yaml", vm("db", ROOT, data, runStrategy="Halted").encode())
     people.world.run_for(20.0)
@@ -227,7 +223,7 @@ def given_up(people: People) -> tuple[str, str]:
     people.runs("later", DATA)
     people.save("db", vm("db", ROOT))
     people.runs("db", DB)
-    home, here = home_of(people, "later"), home_of(people, "db")
+    home, here = people.home("later"), people.home("db")
     edit_while_all_are_off(people, later=None)
     people.put_back(backup, but=home)
     people.cluster.save(here, "db.yaml", vm("db", ROOT, data, runStrategy="Halted").encode())
@@ -287,6 +283,6 @@ def test_a_guest_is_taken_over_though_the_older_store_has_its_disk_elsewhere(peo
     edit_while_all_are_off(people, web=vm("web", "{name: system, size: 1Gi, pool: new}"))
     people.files.files.pop(FILE)
     people.put_back(backup)
-    assert home_of(people, "web")
+    assert people.home("web")
     people.delete("web", purge=False)
     assert people.disks("web") == ()

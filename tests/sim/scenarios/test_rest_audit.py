@@ -11,8 +11,7 @@ from reconciler.loops.store import views
 from reconciler.planning.guests import lifecycle
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.power.node_intents import NodeVerb
-from reconciler.resources import keys
-from reconciler.resources.records import Claim, NodeIntent, load
+from reconciler.resources.records import NodeIntent
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.rest_audit import LATE
@@ -35,12 +34,8 @@ def people() -> Iterator[People]:
         yield people
 
 
-def host(people: People) -> str:
-    return load(Claim, people.stored(keys.claim("web"))).node
-
-
 def moves(people: People, source: str) -> None:
-    people.world.run_until(lambda: host(people) not in ("", source), 60.0, "it is elsewhere")
+    people.world.run_until(lambda: people.home("web") not in ("", source), 60.0, "it is elsewhere")
     people.world.run_for(5.0)
     assert people.disks("web") == (FILE,)
 
@@ -60,19 +55,19 @@ def test_a_person_may_end_a_guest(people: People, end) -> None:
 
 
 def test_a_host_that_alone_does_not_reach_the_store_may_end_its_guests(people: People) -> None:
-    people.world.storage.cut(host(people))
+    people.world.storage.cut(people.home("web"))
     people.runs("web")
     assert people.world.log.said("this node alone has not reached the store")
 
 
 def test_a_person_may_move_a_guest(people: People) -> None:
-    source = host(people)
+    source = people.home("web")
     ask_to_migrate(people.cluster, "r1", "web")
     moves(people, source)
 
 
 def test_a_drain_may_move_a_guest(people: People) -> None:
-    source = host(people)
+    source = people.home("web")
     ask_of_node(people.cluster, "r1", NodeVerb.DRAIN, source)
     moves(people, source)
 
@@ -84,7 +79,7 @@ def test_an_end_for_nothing_is_found(people: People, monkeypatch, stopped_before
             ask_of_vm(people.cluster, "r1", verb, "web")
             people.world.run_for(LATE + 5.0)
     monkeypatch.setattr(lifecycle, "_runs_here", lambda view: False)
-    with pytest.raises(InvariantBroken, match=f"vm web was ended on {host(people)} for nothing"):
+    with pytest.raises(InvariantBroken, match=f"vm web was ended on {people.home('web')} for nothing"):
         people.save("web", vm("web", ROOT, priority="5"), wait=LATE)
 
 
@@ -95,6 +90,6 @@ def test_a_vcl_that_takes_a_cordon_for_a_drain_is_found(people: People, monkeypa
         return right(spec, replace(intent, drain="d1") if intent != NodeIntent() else intent)
 
     monkeypatch.setattr(views, "in_force", wrong)
-    ask_of_node(people.cluster, "r1", NodeVerb.CORDON, host(people))
-    with pytest.raises(InvariantBroken, match=f"vm web is moved from {host(people)} for nothing"):
+    ask_of_node(people.cluster, "r1", NodeVerb.CORDON, people.home("web"))
+    with pytest.raises(InvariantBroken, match=f"vm web is moved from {people.home('web')} for nothing"):
         people.world.run_for(LATE)
