@@ -36,6 +36,19 @@ def vm(name: str, *disks: str, **more: str) -> str:
     )
 
 
+def put_back(cluster: SimCluster, backup: object, but: str = "") -> None:
+    """That store, which all nodes accept but this one, whose vcld stays off."""
+    for name in cluster.hosts:
+        cluster.world.node(name).stop()
+    cluster.world.run_for(3.0)
+    cluster.world.storage.put_back(backup)
+    for name, host in cluster.hosts.items():
+        host.accepts = True
+        if name != but:
+            cluster.world.node(name).start()
+    cluster.world.run_for(60.0)
+
+
 class People:
     """Three nodes with a file server, and people who save manifests on the first."""
 
@@ -96,16 +109,7 @@ class People:
         return found.value if found is not None else None
 
     def put_back(self, backup: object, but: str = "") -> None:
-        """That store, which all nodes accept but this one, whose vcld stays off."""
-        for name in self.cluster.hosts:
-            self.world.node(name).stop()
-        self.world.run_for(3.0)
-        self.world.storage.put_back(backup)
-        for name, host in self.cluster.hosts.items():
-            host.accepts = True
-            if name != but:
-                self.world.node(name).start()
-        self.world.run_for(60.0)
+        put_back(self.cluster, backup, but)
 
     def home(self, name: str) -> str:
         """The node that has claimed it."""
