@@ -143,16 +143,17 @@ class Technicians:
     def _look(self) -> None:
         """Whether a new machine waits: they say that the old one is off, and switch the new one on when they
         had to switch it off for that. When so many wait that there can be no master, one becomes the old
-        machine by its id, and is taken off the blocklist if all are on it (docs/nodes.md)."""
+        machine by its id, and is taken off the blocklist if all are on it (docs/nodes.md). Not one that has
+        its wrong name back: with another id it would be neither node."""
         cluster = self._cluster
         cluster.world.schedule.call_later(5 * PAUSE, self._look)
         waiting = [host for host in sorted(cluster.hosts) if self._waits(host)]
         others = [name for name in sorted(cluster.hosts) if cluster.loops(name) is not None]
         if len(others) <= len(cluster.world.storage.cluster.list(keys.MEMBERS).items) // 2:
-            if waiting:
-                self._pass_for_the_old_one(min(waiting, key=self._barred))
             for name in self._wrong_names():
                 self._call_back(name.removesuffix(WRONG))
+            if new := [host for host in waiting if cluster.hosts[host].node == host]:
+                self._pass_for_the_old_one(min(new, key=self._barred))
             return
         for host in waiting:
             self._say_down(host, others[0], cluster.world.node(host).power_on)
