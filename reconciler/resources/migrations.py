@@ -79,8 +79,9 @@ class MigrationRecord:
     seconds that the copying may take with the guest running. `may_hold`: after that the guest may be held,
     for as long again; `hold`: it is to be. `abort`: why it is to end early. `ends`: nodes whose copies are to
     be destroyed. `reason`: who wants it (a person, a drain, a plan); `drain`: the id of that drain. `retry`:
-    that it failed says nothing against another target or another time, so it is no try in vain. Times of day
-    are for people.
+    that it failed says nothing against another target or another time, so it is no try in vain.
+    `outdated`: it was under way in a store that was put back, so anything may have become of the guest since.
+    Times of day are for people.
     """
 
     id: str
@@ -98,6 +99,7 @@ class MigrationRecord:
     reason: str = ""
     drain: str = ""
     retry: bool = False
+    outdated: bool = False
     message: str = ""
     requested: str = ""
     began: str = ""

@@ -8,6 +8,7 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, Event, load
 from reconciler.resources.status import VmNodeStatus
 from reconciler.sim.guests.guests import Life
+from reconciler.sim.scenarios.invariants import Invariants
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
@@ -36,12 +37,14 @@ def vm(name: str, *disks: str, **more: str) -> str:
     )
 
 
-def put_back(cluster: SimCluster, backup: object, but: str = "") -> None:
+def put_back(cluster: SimCluster, backup: object, but: str = "", audits: Invariants | None = None) -> None:
     """That store, which all nodes accept but this one, whose vcld stays off."""
     for name in cluster.hosts:
         cluster.world.node(name).stop()
     cluster.world.run_for(3.0)
     cluster.world.storage.put_back(backup)
+    if audits is not None:
+        audits.begin_anew()
     for name, host in cluster.hosts.items():
         host.accepts = True
         if name != but:

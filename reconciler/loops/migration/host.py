@@ -19,6 +19,7 @@ from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.workqueue import WorkQueue
 from reconciler.loops.migration.resuming import GuestClocks, still_ours
+from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.guests.lifecycle import migrates_here
 from reconciler.planning.migration.sides import (
@@ -32,7 +33,7 @@ from reconciler.planning.migration.sides import (
     goes_on,
     saying,
 )
-from reconciler.planning.migration.steps import longest
+from reconciler.planning.migration.steps import NEVER_RAN, longest
 from reconciler.ports.controller import Controller
 from reconciler.ports.migrator import Guest, HandOver, Migrator
 from reconciler.resources import keys
@@ -192,6 +193,9 @@ class MigrationHost:
             return None
         if context.frozen() or context.held() or views.session_over(context.node, context.session):
             return LOOK
+        unlearnt = context.whereabouts is not None and context.whereabouts.waits()
+        if unlearnt or of_older_store(views, keys.migration(name)):
+            return LOOK  # the master withdraws its orders first
         here = self._here(name, record)
         if here is None:
             return LOOK
@@ -376,7 +380,7 @@ class MigrationHost:
             displaced=other,
         )
         new = saying(record, here.said, now, kept.result)
-        if new != here.said:
+        if new != here.said or of_older_store(self._context.views, keys.migrating(record.id, node)):
             await self._commit(here, new)
         kept.told = kept.open
 
@@ -430,7 +434,8 @@ class MigrationHost:
                 look = Look.UNKNOWN
         elif look is not Look.UNKNOWN and self._context.node == here.record.target:
             assert isinstance(seen, Observed)
-            known = await self._arrived(here, look, seen, known)
+            if look in NEVER_RAN or not here.record.outdated:  # else the claim's images may be long gone
+                known = await self._arrived(here, look, seen, known)
         return look, known, displaced(here.record, said, seen)
 
     async def _arrived(

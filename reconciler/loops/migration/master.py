@@ -16,6 +16,7 @@ from dataclasses import replace
 from reconciler.loops.placement.context import MasterContext
 from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm
 from reconciler.loops.placement.writes import placed_status
+from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.migration.steps import (
     AT_LEAST,
@@ -31,9 +32,11 @@ from reconciler.planning.migration.steps import (
     Settle,
     Step,
     Wait,
+    Withdraw,
     longest,
     next_step,
     opened,
+    withdrawn,
 )
 from reconciler.planning.migration.turns import (
     KEPT,
@@ -124,6 +127,8 @@ class Migrations:
         going = [record for record in records if record.phase not in ENDED]
         if not going:
             return False
+        if self._context.whereabouts is not None and self._context.whereabouts.waits():
+            return True
         specs = {record.vm: self._context.views.vm(record.vm) for record in going}
         priorities = {vm: spec.priority for vm, spec in specs.items() if spec is not None}
         for listed in in_order(going, priorities):
@@ -169,7 +174,7 @@ class Migrations:
         for node in both:
             side = views.record(keys.migrating(record.id, node), MigrationSide)
             session = views.record(keys.session(node), Session)
-            if side is not None:
+            if side is not None and not of_older_store(views, keys.migrating(record.id, node)):
                 sides[node] = side
             if session is not None:
                 sessions[node] = session.session
@@ -186,6 +191,7 @@ class Migrations:
             overdue=self._overdue(record, waits=bool(turn)),
             leaving=self._leaving(record),
             target_ends=views.node_in_force(record.target).shutdown is not None,
+            older=of_older_store(views, keys.migration(record.id)),
         )
 
     async def _misfit(self, record: MigrationRecord) -> str:
@@ -289,6 +295,8 @@ class Migrations:
             case Abort(reason=reason, retry=retry):
                 if await self._save(replace(record, abort=reason, message=reason, retry=retry), {}):
                     log.warning("vm %s: its migration is ended early: %s", record.vm, reason)
+            case Withdraw():
+                await self._save(withdrawn(record), {})
             case End(nodes=nodes):
                 ends = tuple(sorted({*record.ends, *nodes}))
                 await self._save(replace(record, ends=ends), self._sides(record))

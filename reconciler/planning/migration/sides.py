@@ -101,16 +101,19 @@ def saying(
 ) -> MigrationSide:
     """What the node says next: `now` is what it sees, `result` what it heard of its call in this session.
     What it said once of the call stays, also when another session said it; so do the texts. Of a call whose
-    end nobody heard, since vcld was restarted meanwhile, the hypervisor's own record does."""
+    end nobody heard, since vcld was restarted meanwhile, the hypervisor's own record does. Neither
+    counts in an outdated migration: the copy that waits may be of a later one."""
     left = now.look is Look.LEFT
     now = replace(now, look=Look.ABSENT) if left else now
     if said is None or said.id != record.id:
         return replace(now, result=result)
     known = result if result is not CallResult.NONE else said.result
+    if known is CallResult.NONE and said.called and left:
+        known = CallResult.SUCCEEDED
     return replace(
         now,
         called=now.called or said.called,
-        result=CallResult.SUCCEEDED if known is CallResult.NONE and said.called and left else known,
+        result=result if record.outdated else known,
         offer=now.offer or said.offer,
         door=now.door or said.door,
         obstacle=now.obstacle or said.obstacle,

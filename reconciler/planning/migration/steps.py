@@ -7,6 +7,8 @@ Invariants (SAFETY rules 5 and 17):
 * The source calls at most once: `called` and the phase are written against each other's revisions.
 * Both hosts are looked at after the source is done: a look counts only if it names the phase Resolving.
 * A claim with two nodes is emptied only with proof for both. What is not known is waited for.
+* One that an older store has as under way orders nothing, and what was said of it then proves nothing: the
+  claim goes to the host that has the guest, and no copy that has run is ended or resumed for it (rule 3).
 Every step can be repeated, and follows from the store alone: a master that takes over goes on.
 """
 
@@ -27,6 +29,8 @@ from reconciler.resources.migrations import (
 from reconciler.resources.records import Claim, ClaimPhase
 
 FOUND_GONE = frozenset({Look.ABSENT, Look.DEAD})
+NEVER_RAN = frozenset({Look.INCOMING, Look.READY})
+PUT_BACK = "an older store was put back"
 SLOWEST = 16 * 2**20
 """Bytes per second that a copying must reach on average, or its time is up."""
 
@@ -74,6 +78,11 @@ class Abort:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Withdraw:
+    """Write the record as `withdrawn` makes it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Hold:
     """Record that the guest is to stand still until the rest of its memory is over."""
 
@@ -97,7 +106,7 @@ class Settle:
     retry: bool = False
 
 
-Step = Wait | Refuse | Open | Go | Abort | Hold | End | Settle
+Step = Wait | Refuse | Open | Go | Abort | Withdraw | Hold | End | Settle
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -113,7 +122,8 @@ class Facts:
     """`claim`: as the store has it. `sides`, `sessions`: by node; what was said in an earlier session is not
     taken for what is. `obstacle`: why it cannot be opened at all; `turn`: what it waits for until its turn
     has come, `hitch` afterwards. `overdue`: its time is up. `leaving`: the migration was deleted or the VM is
-    to stop, and why. `target_ends`: the target's host goes down."""
+    to stop, and why. `target_ends`: the target's host goes down. `older`: the record was not written since a
+    person accepted the store; sides like that are left out."""
 
     record: MigrationRecord
     claim: Claim | None
@@ -125,6 +135,7 @@ class Facts:
     overdue: bool = False
     leaving: str = ""
     target_ends: bool = False
+    older: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -185,6 +196,11 @@ def opened(facts: Facts) -> Claim:
     return replace(facts.claim, migration=mark)
 
 
+def withdrawn(record: MigrationRecord) -> MigrationRecord:
+    """The record of an older store, without its orders."""
+    return replace(record, outdated=True, abort=PUT_BACK, message=PUT_BACK, ends=(), retry=True)
+
+
 def without(claim: Claim, node: str) -> Claim:
     """The claim of a migration after one of its hosts is proven cut off: it names the other one still.
 
@@ -214,7 +230,9 @@ def next_step(facts: Facts) -> Step:
         return Wait(reason="it has ended")
     moving = claim.migration if claim is not None else None
     if record.phase is MigrationPhase.PENDING:
-        return _begin(facts)
+        return Refuse(reason=PUT_BACK, retry=True) if facts.older else _begin(facts)
+    if facts.older:
+        return Withdraw()
     if claim is not None and not claim.node and claim.uid == record.uid:
         words = f"node {record.source} and node {record.target} were both lost: it is started again"
         return Refuse(reason=words)
@@ -354,31 +372,36 @@ def _resolve(
         return Wait(
             reason=f"waiting for node {' and node '.join(blind)} to say what it has of the guest{why}"
         )
-    left = _left_over(moving, here, there, heard=_heard(facts))
+    outdated = facts.record.outdated
+    left = _left_over(moving, here, there, heard=_heard(facts), outdated=outdated)
     if left:
         ordered = set(left) <= set(facts.record.ends)
         words = f"waiting for the copy on node {' and node '.join(left)} to be ended"
         return Wait(reason=words) if ordered else End(nodes=left)
     if here not in FOUND_GONE:
         words, lost = _kept_words(facts, source), there is Look.DEAD
-        return Settle(claim=kept(claim, here), phase=_unsuccessful(facts), message=words, retry=lost)
+        stays = kept(claim, resume=here is Look.PAUSED and not outdated)
+        return Settle(claim=stays, phase=_unsuccessful(facts), message=words, retry=lost)
     if there not in FOUND_GONE and target is not None:
         words = f"it runs on node {moving.target}"
-        return Settle(claim=passed(claim, target), phase=MigrationPhase.SUCCEEDED, message=words)
+        goes = passed(claim, target, resume=there is Look.READY)
+        return Settle(claim=goes, phase=MigrationPhase.SUCCEEDED, message=words)
     words = f"neither node {moving.source} nor node {moving.target} has it any more: it is started again"
     return Settle(claim=nobodys(claim, moving, source, target), phase=MigrationPhase.FAILED, message=words)
 
 
-def _left_over(moving: ClaimMigration, here: Look, there: Look, *, heard: bool) -> tuple[str, ...]:
+def _left_over(
+    moving: ClaimMigration, here: Look, there: Look, *, heard: bool, outdated: bool
+) -> tuple[str, ...]:
     """Whose copies are to be ended before it can be settled."""
+    both = ((moving.source, here), (moving.target, there))
     if Look.BROKEN in (here, there):
-        both = ((moving.source, here), (moving.target, there))
         return tuple(node for node, look in both if look not in FOUND_GONE)
-    if there in FOUND_GONE:
+    if here in FOUND_GONE and there is Look.READY and heard:
         return ()
-    if here not in FOUND_GONE:
-        return (moving.target,)
-    return () if there is Look.READY and heard else (moving.target,)
+    if outdated:
+        return tuple(node for node, look in both if look in NEVER_RAN)
+    return () if there in FOUND_GONE else (moving.target,)
 
 
 def _unsuccessful(facts: Facts) -> MigrationPhase:
@@ -393,14 +416,15 @@ def _kept_words(facts: Facts, source: MigrationSide | None) -> str:
     return f"{why}; it goes on where it was, on node {facts.record.source}"
 
 
-def kept(claim: Claim, here: Look) -> Claim:
+def kept(claim: Claim, *, resume: bool) -> Claim:
     """The source's alone again. What the migration suspended is resumed: `paused` says that the pause is
     ours, and nobody else's pause is."""
-    return replace(claim, migration=None, paused=claim.paused or here is Look.PAUSED)
+    return replace(claim, migration=None, paused=claim.paused or resume)
 
 
-def passed(claim: Claim, target: MigrationSide) -> Claim:
-    """The target's alone. Its copy is paused by our order, so it is resumed; the clients are in before."""
+def passed(claim: Claim, target: MigrationSide, *, resume: bool) -> Claim:
+    """The target's alone. `resume`: its copy is paused by our order; the clients are in before. One that has
+    run for long has other clients perhaps, which its node records as after any older store."""
     return replace(
         claim,
         node=target.node,
@@ -410,7 +434,7 @@ def passed(claim: Claim, target: MigrationSide) -> Claim:
         clients=target.clients,
         former_clients=_lingering(claim.former_clients, claim.clients),
         migration=None,
-        paused=True,
+        paused=resume,
     )
 
 

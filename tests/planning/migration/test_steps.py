@@ -38,6 +38,7 @@ from reconciler.planning.migration.steps import (
     next_step,
     opened,
     request_migration,
+    withdrawn,
     without,
 )
 from reconciler.resources.domains import DomainPhase, Gone, Observed, PauseReason
@@ -161,6 +162,30 @@ def test_every_outcome_is_resolved_by_looking_at_both_hosts(
 ) -> None:
     result = CallResult.SUCCEEDED if heard else CallResult.NONE
     assert told(next_step(resolving(here, there, result))) == expected
+
+
+@pytest.mark.parametrize(
+    ("here", "there", "heard", "expected"),
+    [
+        (A, RUN, False, "r2 Succeeded"),
+        (D, RUN, False, "r2 Succeeded"),
+        (RUN, A, False, "r1 Failed"),
+        (RUN, RUN, False, "r1 Failed"),
+        (A, U, False, "wait"),
+        (A, A, False, "nobody Failed"),
+        # These may be of a later migration, whichever way it goes.
+        (PAU, A, False, "r1 Failed"),
+        (A, PAU, False, "r2 Succeeded"),
+        (RUN, INC, False, "end r2"),
+        (RDY, PAU, False, "end r1"),
+        (A, RDY, False, "end r2"),
+        # The daemon that tells it has made the call itself.
+        (A, RDY, True, "r2 resumed Succeeded"),
+    ],
+)
+def test_an_outdated_migration_ends_and_resumes_nothing_that_has_run(here, there, heard, expected) -> None:
+    facts = resolving(here, there, CallResult.SUCCEEDED if heard else CallResult.NONE)
+    assert told(next_step(replace(facts, record=withdrawn(facts.record)))) == expected
 
 
 def test_looks_from_before_the_end_of_the_call_say_nothing() -> None:

@@ -1,0 +1,123 @@
+"""A store that was saved in the middle of a migration is put back: what runs decides (SAFETY rules 3, 17)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from reconciler.planning.guests.intents import Verb
+from reconciler.resources import keys
+from reconciler.resources.migrations import ENDED, MigrationPhase
+from reconciler.sim.guests.guests import Arrival, Life
+from reconciler.sim.guests.wire import Stage
+from reconciler.sim.world import World
+from tests.loops.migration.lab import NODES, VM, Lab
+from tests.loops.people import put_back
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def lab() -> Iterator[Lab]:
+    with World(seed=11) as world:
+        yield Lab(world)
+
+
+def saved(lab: Lab, when) -> object:
+    """The store as it is once `when(record)` holds of a migration, which then goes on to its end."""
+    lab.migrate()
+    lab.world.run_until(lambda: when(lab.record()), 60.0, "it has come so far")
+    backup = lab.world.storage.cluster.backup()
+    lab.until_ended()
+    lab.until_counting()
+    return backup
+
+
+def in_phase(phase: MigrationPhase):
+    return lambda record: record.phase is phase
+
+
+def move(lab: Lab, to: str) -> None:
+    lab.migrate(to)
+    assert lab.until_ended().phase is MigrationPhase.SUCCEEDED
+    lab.until_counting()
+
+
+def runs(lab: Lab) -> list[tuple[str, str]]:
+    guests = [(host, guest) for host in NODES for guest in lab.cluster.guests(host)]
+    return [(host, guest.incarnation) for host, guest in guests if guest.life is Life.ALIVE]
+
+
+@pytest.mark.parametrize("where", ["source", "target", "third"])
+@pytest.mark.parametrize("phase", ["Pending", "Open", "Running", "Resolving"])
+def test_the_guest_goes_on_wherever_it_is_by_now(lab: Lab, phase: str, where: str) -> None:
+    backup = saved(lab, in_phase(MigrationPhase(phase)))
+    third = next(name for name in NODES if name not in (lab.source, lab.target))
+    home = {"source": lab.source, "target": lab.target, "third": third}[where]
+    if home != lab.target:
+        move(lab, home)
+    before, clients = runs(lab), set(lab.claim().clients)
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    lab.until_counting()
+    assert runs(lab) == before
+    assert (lab.claim().node, set(lab.claim().clients), lab.claim().migration) == (home, clients, None)
+    assert lab.record().phase in ENDED
+
+
+def test_an_old_order_to_end_the_targets_copy_does_not_hit_the_guest(lab: Lab) -> None:
+    lab.cluster.wire.breaks["web"] = Stage.CONFIRM
+    backup = saved(lab, lambda record: record.ends == (lab.target,))
+    move(lab, lab.target)
+    before = runs(lab)
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    lab.until_counting()
+    assert runs(lab) == before
+
+
+def test_what_a_host_said_in_the_older_store_is_not_taken_for_what_it_has(lab: Lab) -> None:
+    lab.cluster.wire.breaks["web"] = Stage.CONFIRM
+    backup = saved(lab, lambda record: record.ends == (lab.target,))
+    move(lab, lab.target)
+    before = runs(lab)
+    put_back(lab.cluster, backup, but=lab.source, audits=lab.invariants)
+    assert f"waiting for node {lab.source} to say what it has" in lab.record().message
+    lab.world.node(lab.source).start()
+    lab.until_counting()
+    assert runs(lab) == before
+
+
+def test_the_claim_gets_the_disks_that_the_guest_has_by_now(lab: Lab) -> None:
+    backup = saved(lab, in_phase(MigrationPhase.RUNNING))
+    lab.cluster.save("r1", "web.yaml", VM.replace(b"1Mi}", b"1Mi}, {name: data, pool: ceph, size: 1Mi}"))
+    lab.world.run_until(lambda: len(lab.claim().disks) == 2, 60.0, "it has another disk")
+    lab.world.run_for(10.0)
+    before, disks = runs(lab), lab.claim().disks
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    assert (runs(lab), lab.claim().node, lab.claim().disks) == (before, lab.target, disks)
+    assert all(lab.stored(keys.disk(disk)) for disk in disks)
+
+
+def test_a_guest_that_a_person_has_paused_since_stays_paused(lab: Lab) -> None:
+    backup = saved(lab, lambda record: b"Ready" in (lab.stored(keys.migrating(record.id, lab.target)) or b""))
+    lab.tell(Verb.PAUSE)
+    lab.world.run_until(lambda: not lab.running(), 10.0, "it is paused")
+    before = runs(lab)
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    assert (runs(lab), lab.running(), lab.claim().node) == (before, [], lab.target)
+
+
+def test_the_success_of_the_old_call_does_not_resume_the_copy_of_a_later_one(lab: Lab) -> None:
+    """The source may have run on before it ended: then the copy's memory is older than its disk."""
+    backup = saved(lab, in_phase(MigrationPhase.RESOLVING))
+    move(lab, lab.source)
+    lab.migrate()
+
+    def arrived():
+        return [guest for guest in lab.cluster.guests(lab.target) if guest.arrival is Arrival.COMPLETE]
+
+    lab.world.run_until(arrived, 30.0, "it is complete on the target")
+    copy = (lab.target, arrived()[0].incarnation)
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    lab.until_counting()
+    assert copy not in runs(lab)
