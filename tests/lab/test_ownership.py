@@ -85,6 +85,15 @@ def test_a_store_that_was_set_back_freezes_every_node_and_touches_no_guest_and_n
     proof.end("kept")
 
 
+def accept(proof: Any, snapshot: str) -> None:
+    """That store is put back."""
+    stop(proof)
+    rados(proof, "rollback", "state", snapshot)
+    rados(proof, "rmsnap", snapshot)
+    for node in proof.nodes.values():
+        node.start_vcld("--accept-store")
+
+
 def test_an_older_store_that_is_accepted_takes_a_guest_over_where_it_runs_by_now(proof: Any) -> None:
     """By the store it is on the node that it has left (SAFETY rule 24)."""
     source, target = proof.workers()
@@ -94,16 +103,32 @@ def test_an_older_store_that_is_accepted_takes_a_guest_over_where_it_runs_by_now
         proof.nodes["r1"].vcl("migrate", "moved", "--to", target, "--wait")
     moving.counts_on(proof, target, "moved")
     before, pids = proof.last("moved"), proof.pids("moved")
-    stop(proof)
-    rados(proof, "rollback", "state", "earlier")
-    rados(proof, "rmsnap", "earlier")
-    for node in proof.nodes.values():
-        node.start_vcld("--accept-store")
+    accept(proof, "earlier")
     proof.until(lambda: claimed(proof, "moved") == target, f"{target} has taken it over")
     time.sleep(LONG)
     assert proof.pids("moved") == pids
     assert proof.count("moved")["moved"].number == before.number
     proof.retire("moved")
+
+
+def test_a_store_from_the_middle_of_a_migration_neither_ends_nor_resumes_the_guest(proof, begun) -> None:
+    """Suspended on the target, it is not to be taken for a copy that has just arrived (SAFETY rule 17)."""
+    with proof.lab.audit.handing_over("midway.data"):
+        source, target = begun("midway")
+        rados(proof, "mksnap", "midway")
+        moving.hurry(proof, source, "midway")
+        assert moving.over(proof, "midway") == "Succeeded"
+    moving.counts_on(proof, target, "midway")
+    before, pids = proof.last("midway"), proof.pids("midway")
+    proof.nodes[target].virsh("suspend", "midway")
+    accept(proof, "midway")
+    proof.until(lambda: claimed(proof, "midway") == target, f"{target} has its claim")
+    time.sleep(LONG)
+    assert proof.pids("midway") == pids
+    assert proof.nodes[target].stand_still("midway")
+    proof.nodes["r1"].vcl("resume", "midway")
+    assert proof.count("midway")["midway"].number == before.number
+    proof.retire("midway")
 
 
 def test_a_guest_that_a_person_migrates_is_taken_over_where_it_runs(proof: Any) -> None:
