@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
@@ -32,12 +32,6 @@ pytestmark = pytest.mark.slow
 
 
 OF_A_MIGRATION = (keys.MIGRATIONS, keys.MIGRATING, keys.CLAIMS)
-
-
-@pytest.fixture
-def lab() -> Iterator[Lab]:
-    with World(seed=11) as world:
-        yield Lab(world)
 
 
 def test_a_guest_moves_with_its_memory_and_its_downtime_is_short(lab: Lab) -> None:

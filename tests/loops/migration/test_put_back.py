@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
 from reconciler.planning.guests.intents import Verb
@@ -11,17 +9,10 @@ from reconciler.resources import keys
 from reconciler.resources.migrations import ENDED, MigrationPhase
 from reconciler.sim.guests.guests import Arrival, Life
 from reconciler.sim.guests.wire import Stage
-from reconciler.sim.world import World
 from tests.loops.migration.lab import NODES, VM, Lab
 from tests.loops.people import put_back
 
 pytestmark = pytest.mark.slow
-
-
-@pytest.fixture
-def lab() -> Iterator[Lab]:
-    with World(seed=11) as world:
-        yield Lab(world)
 
 
 def saved(lab: Lab, when) -> object:
