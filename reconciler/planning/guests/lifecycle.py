@@ -8,8 +8,8 @@ Invariants kept here (SAFETY rules 4-9):
   and it is recorded where it runs;
 * nothing is started while it may run on another host, and nothing is started or ended before every node has
   said what runs on it, when the store is new, old or rebuilt (whereabouts.py).
-* while a live migration of it is open, nothing is done here on either of its hosts (migration_sides.py): only
-  a host whose session was ended by a fence ends what it has.
+* while a live migration of it is open, nothing is done here on either of its hosts (migration/sides.py): only
+  a host that was fenced meanwhile ends what it has, and leaves the claim to the master, also when it is back.
 Every state can be entered by a daemon that knows nothing but the store and the hypervisor: it may be killed
 at any instant, and the next one goes on from here.
 """
@@ -190,7 +190,7 @@ def _present(view: VmView, domain: Observed) -> Decision:
             f"the domain on {view.here.node} belongs to another VM of this name ({domain.uid}); "
             "it is left alone until a person ends it",
         )
-    if view.here.fenced:
+    if view.here.fenced or claim.migration is not None:
         # Another copy may start at any moment: there is no time to ask the guest.
         return _destroy(Phase.STOPPING, "this node was fenced")
     if domain.phase is DomainPhase.CRASHED:
@@ -378,6 +378,8 @@ def _absent_claimed(view: VmView) -> Decision:
         return Decision(step=Step.CANCEL, phase=None, message=_stop_reason(view))
     if view.here.lost:
         return _wait(None, "this node was fenced; the master, or this node's next session, empties the claim")
+    if claim.migration is not None:
+        return _wait(None)  # this host was proven gone from it, and the target may have the guest
     if view.seen.lingering:
         # A killed QEMU's last write may still be under way: only the storage can say that it never arrives.
         return Decision(

@@ -3,8 +3,8 @@
 * One master per epoch, and each epoch follows the one before it.
 * Nothing of a master is committed that did not compare the epoch; sessions only grow.
 * A claim goes from one node to another only by being emptied, or at the end of a live migration that named
-  both; each write of one that is held compares its owner's session, an image's goes from one VM to another
-  only by being emptied too, and no VM has two running copies.
+  both, and only the master changes one that names two; each write of one that is held compares its owner's
+  session, an image's goes from one VM to another only by being emptied too, and no VM has two running copies.
 * What the store has of a file is replaced or removed only by somebody who had seen it, never by an old copy
   that was put back, and only in a transaction that keeps the text.
 * A VM that has run gets no new image in place of one that it had, unless its manifest gives that up.
@@ -202,7 +202,8 @@ class Invariants:
             self.rest.committed(txn)
         compared = {compare.key for compare in txn.compares}
         for key in (*(put.key for put in txn.puts), *txn.deletes):
-            if key.startswith(MASTERS) and keys.EPOCH not in compared:
+            of_two = key in self._claims and self._claims[key].migration is not None
+            if (of_two or key.startswith(MASTERS)) and keys.EPOCH not in compared:
                 self._broken.append(f"{key} was written by a transaction that does not compare the epoch")
             if key.startswith(keys.MANIFESTS) and not self.files.keeps(txn, keys.manifest_path(key)):
                 self._broken.append(f"{key} was replaced or removed, and its text is not kept")

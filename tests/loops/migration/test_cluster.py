@@ -13,6 +13,7 @@ import pytest
 from reconciler.loops.guests.intents import Intents
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.migration.sides import QUIET_PASSES, USUALLY
+from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
@@ -209,6 +210,27 @@ def test_whichever_host_dies_at_whatever_moment_one_copy_runs_in_the_end(
         lab.world.node(name).power_on()
     lab.until_ended(180.0)
     lab.until_counting(120.0)
+
+
+@pytest.mark.parametrize("who", ["source", "target"])
+def test_a_host_that_is_back_after_its_fence_leaves_the_claim_to_the_migration(lab: Lab, who: str) -> None:
+    """The other one cannot say yet what it has: that may be the guest."""
+    lost, other = (lab.source, lab.target) if who == "source" else (lab.target, lab.source)
+
+    def die() -> None:
+        lab.answers(other, Faults(unavailable=("*",)))
+        lab.world.node(lost).power_off()
+
+    at(lab, "copying", lambda: lab.world.schedule.call_later(0.0, die))
+    lab.world.run_until(lambda: hosts_of(lab.claim()) == (other,), 60.0, "it is proven gone")
+    claim = lab.claim()
+    lab.world.node(lost).power_on()
+    lab.world.run_until(lambda: lab.stored(keys.fence(lost)) is None, 60.0, "it is back")
+    lab.world.run_for(10.0)
+    assert (lab.claim(), lab.cluster.guests(lost)) == (claim, ())
+    lab.answers(other, Faults())
+    lab.until_ended()
+    lab.until_counting()
 
 
 @pytest.mark.parametrize("moment", MOMENTS[2:5])

@@ -11,6 +11,7 @@ from reconciler.planning.guests.lifecycle import decide
 from reconciler.planning.guests.view import Decision, Memory, Prepared, Step, VmView
 from reconciler.planning.placement.desired import Desired, Wish
 from reconciler.resources.domains import DomainPhase, ExitReason, Gone, Observed, PauseReason
+from reconciler.resources.migrations import ClaimMigration
 from reconciler.resources.records import Binding, Claim, ClaimPhase, Intent
 from reconciler.resources.status import Phase
 from tests.planning.guests.views import but, made
@@ -272,6 +273,14 @@ def test_a_claim_is_emptied_only_when_the_domain_is_gone() -> None:
     assert decide(view(desired=STOP, claim=MINE)).step is Step.RELEASE
     for present in (domain(), FRESH, domain(DomainPhase.STOPPING)):
         assert decide(view(desired=STOP, claim=MINE, observed=present)).step is not Step.RELEASE
+
+
+def test_a_source_that_was_proven_gone_from_a_migration_ends_what_it_has_and_leaves_the_claim() -> None:
+    claim = replace(MINE, migration=ClaimMigration(id="m1", source="r1", target="r2", gone=("r1",)))
+    for desired in (RUN, STOP, DELETED):
+        assert decide(view(claim=claim, desired=desired)).step is Step.WAIT
+        for present in (domain(), FRESH, domain(clients=("pid:2:2",))):
+            assert decide(view(claim=claim, desired=desired, observed=present)).step is Step.DESTROY
 
 
 def test_a_claim_is_kept_while_a_client_of_the_gone_domain_may_still_write() -> None:
