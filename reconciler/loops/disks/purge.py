@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.identities import with_former
 from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
@@ -25,7 +26,7 @@ from reconciler.resources.images import ImageInfo
 from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import BaseRecord, DiskPlace, where
-from reconciler.resources.records import SpecRecord, VolumeRecord, dump
+from reconciler.resources.records import Claim, SpecRecord, VolumeRecord, dump
 from reconciler.resources.virtualmachine import Disk, VirtualMachineSpec
 
 BACK = "it came back while the others were put aside"
@@ -71,12 +72,15 @@ class Purge:
         images = await with_former(self._context, [image.info.identity for image in going])
         return tuple(sorted(names | images))
 
-    async def run(self, record: SpecRecord, vm: VirtualMachineSpec, held: tuple[str, ...]) -> Purged:
-        """Under the claim of the keys `held`. Raises DiskError, StoreError."""
+    async def run(self, record: SpecRecord, vm: VirtualMachineSpec, claim: Claim) -> Purged:
+        """Under that claim. Raises DiskError, StoreError."""
         context, images = self._context, await self._images(record, vm)
-        images = [i if i.why or i.info.identity in held else replace(i, why=BACK) for i in images]
+        images = [i if i.why or i.info.identity in claim.disks else replace(i, why=BACK) for i in images]
         going = [image for image in images if not image.why]
-        await refuse_written(self._context, [image.info.identity for image in going])
+        identities = [image.info.identity for image in going]
+        await refuse_written(context, identities)
+        # A run that did not end in order has left locks: under them no image is put aside.
+        await NetworkClients(context).clear(identities, claim.former_clients)
         # First, so that it is told of also when this daemon ends before it has said more.
         stones = {keys.volume(i.pool, i.name): self._stone(record, i, IN_TRASH.format(i.pool)) for i in going}
         if stones:

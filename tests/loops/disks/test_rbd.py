@@ -19,7 +19,7 @@ from reconciler.resources.errors import ImageInUse
 from reconciler.resources.images import RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import BaseRecord, Built
-from reconciler.resources.records import Claim, ClaimPhase, DiskClaim, Intent, dump
+from reconciler.resources.records import Claim, ClaimPhase, DiskClaim, Intent, VolumeRecord, dump
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.ceph import SimCeph, SimClient
 from reconciler.sim.clock import LoopClock
@@ -222,6 +222,30 @@ async def test_a_disk_is_grown_and_rolled_back_also_when_the_last_run_has_left_a
     await node.intend("web", Intent(run="Start", start="1"))
     await node.until(lambda: node.phase("web") == "Running")
     assert world.ceph.find(ROOT).size == 20 << 20
+
+
+async def test_a_vm_is_purged_also_when_its_last_run_has_left_a_lock(world: World, node: SimNode) -> None:
+    """As on a host that was switched off, by an agent or a person, and not put on the blocklist."""
+    await node.apply("web", {**SMALL, "deletionPolicy": "Delete", "disks": [DISK]})
+    await node.until(lambda: node.phase("web") == "Running")
+    old = world.qemu()
+    await node.intend("web", Intent(run="Stop"))
+    await node.until(lambda: node.phase("web") == "Stopped")
+    world.ceph.find(ROOT).lock = old.address
+    await node.delete("web")
+    await node.until(lambda: node.views.vm("web") is None)
+    assert (ROOT in world.ceph.images, world.ceph.blocked(old.address)) == (False, True)
+
+
+async def test_an_image_that_a_stranger_holds_is_not_purged(world: World, node: SimNode) -> None:
+    await node.apply("web", {**SMALL, "deletionPolicy": "Delete", "disks": [DISK]})
+    await node.until(lambda: node.phase("web") == "Running")
+    stranger = world.ceph.client("10.77.0.9")
+    stranger.open(ROOT)
+    await node.delete("web")
+    assert "vcl disk unlock" in await refused(node)
+    assert (ROOT in world.ceph.images, world.ceph.blocked(stranger.address)) == (True, False)
+    assert node.views.record(keys.volume("ceph", "web.root"), VolumeRecord).trashed == ""
 
 
 async def test_what_a_deleted_vm_has_left_behind_does_not_keep_another_one_from_its_image(

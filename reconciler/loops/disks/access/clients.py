@@ -147,8 +147,8 @@ class NetworkClients:
             await held.network.cut_off(held.holders, held.identity, timeout=self._context.deadlines.disk)
 
     async def clear(self, images: Iterable[str], former: Iterable[str]) -> None:
-        """Before a start, under the claim: former clients of this VM, and of deleted ones, that still hold an
-        image are cut off (rule 8). Raises ImageInUse when anybody else holds one."""
+        """Before a start or a purge, under the claim: former clients of this VM, and of deleted ones, that
+        still hold an image are cut off (rule 8). Raises ImageInUse when anybody else holds one."""
         known = {*former, *self.departed()}
         for identity in sorted(images):
             if RbdIdentity.parse(identity) is None:

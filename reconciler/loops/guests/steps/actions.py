@@ -241,7 +241,7 @@ class Actions:
         assert claim is not None
         assert job.record is not None
         assert job.vm is not None
-        purged = await self._purge_of.run(job.record, job.vm, claim.disks)
+        purged = await self._purge_of.run(job.record, job.vm, claim)
         await commit_claim(self._context, job, replace(claim, purged=True), puts=purged.puts)
         self._event(job, "Purged", str(purged))
 
