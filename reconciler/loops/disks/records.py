@@ -41,10 +41,14 @@ class Placing:
 
 async def may_be_anothers(context: NodeContext, uid: str, place: DiskPlace, info: ImageInfo) -> bool:
     """Whether the image has only the name of the one that the VM `uid` had. What a restore or a person puts
-    in the place of a VM's disk is its own as well; but not if another VM has had that first, or the VM had no
-    such disk meanwhile, or the record is of an older store, which has not heard of later VMs."""
-    volume = context.views.record(keys.volume(place.pool, place.image), VolumeRecord)
-    taken = volume is not None and volume.identity == info.identity and volume.uid != uid
+    in the place of a VM's disk is its own as well; but not if another VM has had that first, by whatever name
+    of the pool, or the VM had no such disk meanwhile, or the record is of an older store, which has not heard
+    of later VMs."""
+    if place.identity == info.identity:
+        return False
+    volumes = context.views.records(keys.VOLUMES, VolumeRecord)
+    called_so = (each for key, each in volumes.items() if key.endswith(f"/{place.image}"))
+    taken = any(each.identity == info.identity and each.uid != uid for each in called_so)
     doubted = taken or place.left or of_older_store(context.views, keys.place(uid, place.disk))
     return doubted and place.identity not in await with_former(context, [info.identity])
 

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from reconciler.resources import keys
 from reconciler.sim.world import World
-from tests.loops.people import ROOT, People, vm
+from tests.loops.people import ROOT, People, pool, vm
 
 FILE = "/files/web.root.raw"
 LOG = "{name: log, size: 1Gi, pool: files}"
@@ -67,12 +68,30 @@ def test_the_disk_of_a_vm_that_an_older_store_has_not_heard_of_stays(people: Peo
     is_kept(people, started)
 
 
+@pytest.mark.parametrize("called", ["files", "alias"])
 @pytest.mark.parametrize("started", [False, True])
-def test_an_image_stays_that_another_vm_has_had_first(people: People, started: bool) -> None:
+def test_an_image_stays_that_another_vm_has_had_first(people: People, started: bool, called: str) -> None:
+    people.save("alias", pool("alias", "/files"))
     copied_back(people)
-    runs_once(people, "later", WEBS)
+    runs_once(people, "later", WEBS.replace("pool: files", f"pool: {called}"))
     people.delete("later", purge=False)
     is_kept(people, started)
+
+
+def test_of_two_vms_that_make_one_image_at_once_by_two_names_of_its_pool_only_the_first_has_made_it(
+    people: People,
+) -> None:
+    people.save("alias", pool("alias", "/files"))
+    names = {"a": "files", "b": "alias"}
+    for name, called in names.items():
+        people.save(name, vm(name, f"{{name: root, size: 1Gi, pool: {called}, image: data}}"), wait=0.0)
+    people.world.run_for(10.0)
+    first, second = sorted(names, key=people.disks, reverse=True)
+    assert len(people.world.storage.cluster.list(keys.PLACES).items) == 3, "both have begun to make it"
+    people.delete(first, purge=False)
+    people.runs(second, "/files/data.raw")
+    people.delete(second)
+    assert people.files.trashed == []
 
 
 def test_an_image_stays_that_came_while_the_vm_had_no_such_disk(people: People) -> None:
