@@ -30,6 +30,8 @@ class DiskAudit:
         self._read = read
         self._given_up: dict[str, dict[str, set[str]]] = {}
         """By VM and image that it has not run with yet, what was given up for that."""
+        self._apart: set[str] = set()
+        """The VMs that have stood in a file while the one that they came instead of stood in another."""
         self.begin_anew()
 
     def begin_anew(self) -> None:
@@ -38,6 +40,8 @@ class DiskAudit:
 
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
+        if any(put.key.startswith((SPECS, keys.MANIFESTS)) for put in txn.puts):
+            self._tell_apart(self._records())
         for key in txn.deletes:
             self._places.pop(key, None)
         for put in txn.puts:
@@ -51,12 +55,14 @@ class DiskAudit:
 
     def _judge(self, uid: str, new: DiskPlace, before: DiskPlace | None) -> None:
         """`before`: the record that the disk had."""
-        records = [load(SpecRecord, value) for value in self._read(SPECS).values()]
+        records = self._records()
+        self._tell_apart(records)
         record = next((record for record in records if record.metadata.uid == uid), None)
         disks = record.spec.get("disks", ()) if record is not None else ()
         named = {disk["replaces"] for disk in disks if "replaces" in disk}
         unasked = before is None and not named
-        owners = (uid, *(self._former(record, records) if record is not None and unasked else ()))
+        former = record.instead if record is not None and unasked and uid not in self._apart else None
+        owners = (uid,) if former is None else (uid, former.uid)
         places = (load(DiskPlace, v) for owner in owners for v in self._read(keys.places(owner)).values())
         lost = {old.where for old in places if _has(old) and not any(is_image(disk, old) for disk in disks)}
         lost.discard(new.where)
@@ -72,13 +78,15 @@ class DiskAudit:
             if unasked and key.endswith(f"/{new.image}") and load(VolumeRecord, value).trashed:
                 self.broken.append(f"{uid} gets the new image {new.where}, and {key} is in the trash")
 
-    def _former(self, record: SpecRecord, records: list[SpecRecord]) -> tuple[str, ...]:
-        """The uid that it had under another name, unless that VM stands in a file of its own again."""
-        if record.instead is None:
-            return ()
-        paths = {each.source.path for each in records if each.metadata.uid == record.instead.uid}
-        back = any(self._read(keys.manifest(path)) for path in paths - {record.source.path})
-        return () if back else (record.instead.uid,)
+    def _records(self) -> list[SpecRecord]:
+        return [load(SpecRecord, value) for value in self._read(SPECS).values()]
+
+    def _tell_apart(self, records: list[SpecRecord]) -> None:
+        paths = {each.metadata.uid: each.source.path for each in records}
+        for record in records:
+            path = paths.get(record.instead.uid) if record.instead is not None else None
+            if path is not None and path != record.source.path and self._read(keys.manifest(path)):
+                self._apart.add(record.metadata.uid)
 
 
 def _has(place: DiskPlace) -> bool:

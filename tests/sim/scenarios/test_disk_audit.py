@@ -76,6 +76,25 @@ def test_an_image_with_which_the_vm_runs_again_is_given_up_no_more() -> None:
     ]
 
 
+@pytest.mark.parametrize("was_back", [False, True])
+def test_a_vm_answers_for_the_one_that_its_file_defined_before_unless_both_have_stood_in_files_since(
+    was_back: bool,
+) -> None:
+    store, web = Store(), {"name": "web", "uid": "u1"}
+    for name, uid, more in (("web", "u1", {}), ("db", "u2", {"instead": web})):
+        metadata, source = {"name": name, "uid": uid}, {"path": f"{name}.yaml"}
+        record = {"kind": "VirtualMachine", "metadata": metadata, "spec": {}, "source": source, **more}
+        store.values[f"{SPECS}{name}"] = json.dumps(record).encode()
+    if was_back:
+        text = Put(key=keys.manifest("web.yaml"), value=b"web")
+        store.values[text.key] = text.value
+        store.audit.committed(Txn(id="back", puts=(text,)))
+        del store.values[text.key]
+    put = Put(key=keys.place("u2", "root"), value=dump(DiskPlace(disk="root", pool="ceph", image="new")))
+    store.audit.committed(Txn(id="new", puts=(put,)))
+    assert store.audit.broken == ([] if was_back else ["u2 gets the new image ceph/new, and had ceph/old"])
+
+
 def test_the_records_of_a_store_that_is_put_back_count() -> None:
     store = Store()
     store.values[keys.place("u1", "root")] = dump(ROOT)
