@@ -152,15 +152,20 @@ class Technicians:
         if len(others) <= len(cluster.world.storage.cluster.list(keys.MEMBERS).items) // 2:
             for name in self._wrong_names():
                 self._call_back(name.removesuffix(WRONG))
+            self._forget_wrong_names(others)
             if new := [host for host in waiting if cluster.hosts[host].node == host]:
                 self._pass_for_the_old_one(min(new, key=self._barred))
             return
         for host in waiting:
             self._say_down(host, others[0], cluster.world.node(host).power_on)
-        for name in self._wrong_names():
-            if cluster.hosts[name.removesuffix(WRONG)].node != name:
+        self._forget_wrong_names(others)
+
+    def _forget_wrong_names(self, others: list[str]) -> None:
+        """Those that no host has any more, on the first of these hosts."""
+        for name in self._wrong_names() if others else ():
+            if self._cluster.hosts[name.removesuffix(WRONG)].node != name:
                 self._say_down(name, others[0], lambda: None)
-                ask_to_forget(cluster, others[0], name)
+                ask_to_forget(self._cluster, others[0], name)
 
     def _call_back(self, host: str) -> None:
         """A host that waits because it has VMs under its wrong name, and is missed for a majority, gets that

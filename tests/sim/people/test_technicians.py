@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from reconciler.resources import keys
+from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.people.technicians import Technicians
 from reconciler.sim.site.ports import SiteFencer
 from reconciler.sim.world import Agenda, World
@@ -48,3 +50,18 @@ def test_a_new_machine_that_ceph_shuts_out_is_let_in_by_hand_when_the_majority_n
         assert (site.master(), site.ceph.bars(fenced)) == ("", True)
         Technicians(site.cluster, seed=3).begin(Agenda(0.0), pace=1.0)
         world.run_until(lambda: site.master() and site.record(fenced) is None, 60.0, "it is in")
+
+
+def test_names_that_no_host_has_are_deleted_also_when_they_have_taken_the_majority() -> None:
+    with World(seed=3) as world:
+        site = Site(world, fencers=lambda ceph, ports: (SiteFencer(ceph, ports.name), manual_fencer(ports)))
+        members = world.storage.cluster.list(keys.MEMBERS).items
+        puts = tuple(Put(key=f"{each.key}x", value=each.value) for each in members)
+        world.storage.cluster.apply(Txn(id="as an older store has them", puts=puts))
+        for name in NODES:
+            site.cluster.nodes[f"{name}x"] = name
+        world.power_on()
+        world.run_for(30.0)
+        assert site.master() == ""
+        Technicians(site.cluster, seed=3).begin(Agenda(0.0), pace=1.0)
+        world.run_until(site.master, 60.0, "there is a master")
