@@ -110,11 +110,11 @@ class MigrationRecord:
 class MigrationSide:
     """What one host says. `phase`: the record's, when it looked. `ready`: it has seen the open record and
     lets the guest in. `called`: the call was, or is about to be, made; `result`: how it ended; both outlive
-    the session that wrote them. `busy`: it has not returned, or the hypervisor still has a job of it.
-    `clients`: what may write to the images. `offer`: the source controller's own text, which the target has
-    to know beforehand; `door`: the target's, by which the source reaches it; `obstacle`: why the guest cannot
-    leave, or come; `doubt`: why it cannot tell what it has, when that is waited for; `displaced`: another
-    domain has the guest's name there."""
+    the session that wrote them, unless the record is outdated. `busy`: it has not returned, or the hypervisor
+    still has a job of it. `clients`: what may write to the images. `offer`: the source controller's own text,
+    which the target has to know beforehand; `door`: the target's, by which the source reaches it; `obstacle`:
+    why the guest cannot leave, or come; `doubt`: why it cannot tell what it has, when that is waited for;
+    `displaced`: another domain has the guest's name there."""
 
     id: str
     node: str

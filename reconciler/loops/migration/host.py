@@ -96,6 +96,7 @@ class _Kept:
     door: str | None = None
     opened: _Here | None = None
     call: asyncio.Task[None] | None = None
+    called: bool = False
     result: CallResult = CallResult.NONE
     obstacle: str = ""
     open: str = ""
@@ -315,6 +316,7 @@ class MigrationHost:
         order = HandOver(guest=here.guest, door=other.door, downtime=BRIEFLY, bandwidth=here.record.bandwidth)
         log.info("vm %s: it is handed over to %s", here.guest.name, here.record.target)
         kept = self._memory(here.record.id)
+        kept.called = True
         kept.call = asyncio.create_task(self._hand_over(here, order, kept), name=f"migrate {here.guest.name}")
 
     async def _hand_over(self, here: _Here, order: HandOver, kept: _Kept) -> None:
@@ -370,6 +372,7 @@ class MigrationHost:
             phase=record.phase,
             look=look,
             ready=ready,
+            called=kept.called,
             busy=busy,
             clients=clients,
             progress=progress,

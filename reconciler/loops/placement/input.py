@@ -167,7 +167,7 @@ def _tries(views: Views, last: MigrationRecord | None, claim: Claim | None) -> T
         and each.phase is MigrationPhase.FAILED
         and each.retry
         and each.began
-        and not _copied(views, each)
+        and not (each.outdated or _copied(views, each))
     }
     words = f"its live migration to {last.target} failed: {last.message}"
     return Tries(last=words, vain=not last.retry, unfit=unfit)

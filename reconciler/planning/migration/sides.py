@@ -54,10 +54,10 @@ def duty(record: MigrationRecord, node: str, said: MigrationSide | None, *, busy
         return Duty.DESTROY
     if node == record.target:
         return Duty.LET_IN if record.phase is MigrationPhase.OPEN and not record.abort else Duty.LOOK
+    if record.abort:  # in whatever phase: an older store need not know that the call was made
+        return Duty.ABORT if busy else Duty.LOOK
     if record.phase is not MigrationPhase.RUNNING:
         return Duty.LOOK
-    if record.abort:
-        return Duty.ABORT if busy else Duty.LOOK
     fresh = said is not None and said.id == record.id and not said.called
     if fresh and not record.hold:
         return Duty.CALL
@@ -101,19 +101,21 @@ def saying(
 ) -> MigrationSide:
     """What the node says next: `now` is what it sees, `result` what it heard of its call in this session.
     What it said once of the call stays, also when another session said it; so do the texts. Of a call whose
-    end nobody heard, since vcld was restarted meanwhile, the hypervisor's own record does. Neither
-    counts in an outdated migration: the copy that waits may be of a later one."""
+    end nobody heard, since vcld was restarted meanwhile, the hypervisor's own record does. In an
+    outdated migration only a call of this session counts: what waits here may be of a later one."""
     left = now.look is Look.LEFT
     now = replace(now, look=Look.ABSENT) if left else now
     if said is None or said.id != record.id:
         return replace(now, result=result)
+    if record.outdated:
+        said = replace(said, called=now.called, result=CallResult.NONE)
     known = result if result is not CallResult.NONE else said.result
     if known is CallResult.NONE and said.called and left:
         known = CallResult.SUCCEEDED
     return replace(
         now,
         called=now.called or said.called,
-        result=result if record.outdated else known,
+        result=known,
         offer=now.offer or said.offer,
         door=now.door or said.door,
         obstacle=now.obstacle or said.obstacle,

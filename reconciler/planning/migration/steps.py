@@ -8,7 +8,8 @@ Invariants (SAFETY rules 5 and 17):
 * Both hosts are looked at after the source is done: a look counts only if it names the phase Resolving.
 * A claim with two nodes is emptied only with proof for both. What is not known is waited for.
 * One that an older store has as under way orders nothing, and what was said of it then proves nothing: the
-  claim goes to the host that has the guest, and no copy that has run is ended or resumed for it (rule 3).
+  claim goes to the host that has the guest, and no copy that has run is ended or resumed for it (rule 3),
+  but for what a call has paused that the source's daemon has made since it began.
 Every step can be repeated, and follows from the store alone: a master that takes over goes on.
 """
 
@@ -380,7 +381,8 @@ def _resolve(
         return Wait(reason=words) if ordered else End(nodes=left)
     if here not in FOUND_GONE:
         words, lost = _kept_words(facts, source), there is Look.DEAD
-        stays = kept(claim, resume=here is Look.PAUSED and not outdated)
+        ours = not outdated or (source is not None and source.called and there in FOUND_GONE)
+        stays = kept(claim, resume=here is Look.PAUSED and ours)
         return Settle(claim=stays, phase=_unsuccessful(facts), message=words, retry=lost)
     if there not in FOUND_GONE and target is not None:
         words = f"it runs on node {moving.target}"

@@ -92,9 +92,9 @@ class Lab:
     def answers(self, node: str, faults: Faults) -> None:
         self.cluster.hosts[node].faults = self.guests_of(node).hypervisor.faults = faults
 
-    def migrate(self, to: str = "") -> None:
-        """Asked of the node that is no host of it; the answer is not waited for."""
-        on = next(name for name in NODES if name not in (self.source, self.target))
+    def migrate(self, to: str = "", on: str = "") -> None:
+        """Asked of the node that is no host of it, or of that one; the answer is not waited for."""
+        on = on or next(name for name in NODES if name not in (self.source, self.target))
         self.world.node(on).spawn(lambda _: self._requests(on).request("web", to=to or self.target))
         before = self.asked()
         self.world.run_until(lambda: self.asked() > before, 10.0, "it is asked for")

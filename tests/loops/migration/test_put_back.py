@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
+from reconciler.resources.domains import PauseReason
 from reconciler.resources.migrations import ENDED, MigrationPhase
 from reconciler.sim.guests.guests import Arrival, Life
 from reconciler.sim.guests.wire import Stage
+from reconciler.sim.people import by_hand
 from tests.loops.migration.lab import NODES, VM, Lab
 from tests.loops.people import put_back
 
@@ -54,6 +58,18 @@ def test_the_guest_goes_on_wherever_it_is_by_now(lab: Lab, phase: str, where: st
     assert runs(lab) == before
     assert (lab.claim().node, set(lab.claim().clients), lab.claim().migration) == (home, clients, None)
     assert lab.record().phase in ENDED
+
+
+@pytest.mark.parametrize("phase", ["Open", "Running"])
+def test_a_copying_that_still_goes_on_is_broken_off_and_costs_no_restart(lab: Lab, phase: str) -> None:
+    lab.cluster.wire.times.copy = 30.0
+    lab.migrate()
+    lab.world.run_until(lambda: lab.record().phase == phase, 10.0, "it has come so far")
+    backup, before = lab.world.storage.cluster.backup(), runs(lab)
+    lab.world.run_for(5.0)
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    lab.until_counting()
+    assert runs(lab) == before
 
 
 def test_an_old_order_to_end_the_targets_copy_does_not_hit_the_guest(lab: Lab) -> None:
@@ -112,3 +128,35 @@ def test_the_success_of_the_old_call_does_not_resume_the_copy_of_a_later_one(lab
     put_back(lab.cluster, backup, audits=lab.invariants)
     lab.until_counting()
     assert copy not in runs(lab)
+
+
+@pytest.mark.parametrize("breaks", [False, True])
+def test_a_guest_goes_on_when_the_last_node_accepts_the_store_in_the_middle_of_its_migration(
+    lab: Lab, breaks: bool
+) -> None:
+    """The master cannot tell that it began after the store was put back; the daemon that called can."""
+    third = next(name for name in NODES if name not in (lab.source, lab.target))
+    backup = lab.world.storage.cluster.backup()
+    lab.cluster.save("r1", "web.yaml", VM + b"# later\n")
+    lab.world.run_for(15.0)
+    put_back(lab.cluster, backup, but=third, audits=lab.invariants)
+    ((_, run),) = runs(lab)
+    if breaks:
+        lab.cluster.wire.breaks["web"] = Stage.CONFIRM
+    lab.migrate(on=lab.source)
+    lab.world.run_for(0.5)
+    lab.world.node(third).start()
+    assert lab.until_ended().outdated
+    lab.until_counting()
+    ((host, now),) = runs(lab)
+    assert (host, now.startswith(run)) == (lab.source if breaks else lab.target, True)
+
+
+def test_the_old_call_does_not_resume_what_a_later_one_has_left_paused(lab: Lab) -> None:
+    """That may have gone to any host, and run there."""
+    backup = saved(lab, in_phase(MigrationPhase.RESOLVING))
+    move(lab, lab.source)
+    (guest,) = (each for each in lab.cluster.guests(lab.source) if each.life is Life.ALIVE)
+    by_hand.put(lab.cluster, lab.source, replace(guest, pause=PauseReason.MIGRATION))
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    assert (lab.record().phase in ENDED, lab.running()) == (True, [])

@@ -23,6 +23,7 @@ from reconciler.sim.guests.wire import Stage
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
+from tests.loops.people import put_back
 
 pytestmark = pytest.mark.slow
 
@@ -287,6 +288,20 @@ def test_a_guest_that_a_node_cannot_run_is_migrated_to_the_next(site: Site, stra
     assert started(site) == runs
     tried = sorted(migrations(site), key=lambda each: (each.requested, each.finished))
     assert [each.target for each in tried] == [first, other]
+
+
+def test_a_migration_that_an_older_store_has_half_of_says_nothing_against_its_target(site: Site) -> None:
+    site.run("web", evictionStrategy="LiveMigrateIfPossible")
+    home, runs = site.owner("web"), started(site)
+    target, other = (name for name in reversed(NODES) if name != home)
+    site.ask("r1", NodeVerb.CORDON, other)
+    site.cluster.wire.times.copy = 20.0
+    site.ask("r1", NodeVerb.DRAIN, home)
+    site.world.run_until(lambda: any(r.phase == "Open" for r in migrations(site)), 10.0, "it is open")
+    backup = site.world.storage.cluster.backup()
+    site.world.run_for(5.0)
+    put_back(site.cluster, backup)
+    assert (site.owner("web"), started(site)) == (target, runs)
 
 
 def test_a_second_drain_soon_after_the_first_migrates_again(site: Site) -> None:

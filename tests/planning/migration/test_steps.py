@@ -88,14 +88,13 @@ def at(phase: MigrationPhase, *sides: MigrationSide, **more: object) -> Facts:
     return replace(facts, **more)  # type: ignore[arg-type]
 
 
-def resolving(here: Look, there: Look, result: CallResult = CallResult.NONE) -> Facts:
+def resolving(here: Look, there: Look, result: CallResult = CallResult.NONE, called: bool = True) -> Facts:
     claim = BOTH
     for node, look in (("r1", here), ("r2", there)):
         if look is D:
             claim = without(claim, node)
-    return at(
-        MigrationPhase.RESOLVING, side("r1", here, called=True, result=result), side("r2", there), claim=claim
-    )
+    source = side("r1", here, called=called, result=result)
+    return at(MigrationPhase.RESOLVING, source, side("r2", there), claim=claim)
 
 
 def told(step: Step) -> str:
@@ -165,7 +164,7 @@ def test_every_outcome_is_resolved_by_looking_at_both_hosts(
 
 
 @pytest.mark.parametrize(
-    ("here", "there", "heard", "expected"),
+    ("here", "there", "own", "expected"),
     [
         (A, RUN, False, "r2 Succeeded"),
         (D, RUN, False, "r2 Succeeded"),
@@ -181,10 +180,13 @@ def test_every_outcome_is_resolved_by_looking_at_both_hosts(
         (A, RDY, False, "end r2"),
         # The daemon that tells it has made the call itself.
         (A, RDY, True, "r2 resumed Succeeded"),
+        (PAU, A, True, "r1 resumed Failed"),
+        (PAU, RDY, True, "end r2"),
+        (PAU, RUN, True, "r1 Failed"),
     ],
 )
-def test_an_outdated_migration_ends_and_resumes_nothing_that_has_run(here, there, heard, expected) -> None:
-    facts = resolving(here, there, CallResult.SUCCEEDED if heard else CallResult.NONE)
+def test_an_outdated_migration_ends_and_resumes_nothing_that_has_run(here, there, own, expected) -> None:
+    facts = resolving(here, there, CallResult.SUCCEEDED if own and here is A else CallResult.NONE, called=own)
     assert told(next_step(replace(facts, record=withdrawn(facts.record)))) == expected
 
 
