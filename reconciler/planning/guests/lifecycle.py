@@ -392,6 +392,9 @@ def _absent_claimed(view: VmView) -> Decision:
     if _purges(view):
         if why := view.elsewhere or view.unseen:
             return Decision(step=Step.RELEASE, phase=None, message=why)
+        if _purge_failed(view):
+            # Under the claim nobody could unlock its images, and the node could not be drained.
+            return Decision(step=Step.RELEASE, phase=None, message="its purge has failed")
         return Decision(step=Step.PURGE, phase=Phase.TERMINATING, message="trashing its images")
     if not _runs_here(view):
         return Decision(step=Step.RELEASE, phase=None, message=_stop_reason(view))
@@ -423,6 +426,11 @@ def _purges(view: VmView) -> bool:
     return deleting and view.wanted.purge and not done and not view.here.fenced
 
 
+def _purge_failed(view: VmView) -> bool:
+    """Whether the next try is not due yet."""
+    return view.memory.failed is Step.PURGE and view.now < view.memory.retry_at
+
+
 def _prepared(view: VmView) -> Prepared | None:
     """What was found for this very spec."""
     found = view.memory.prepared
@@ -447,6 +455,8 @@ def _absent_unclaimed(view: VmView) -> Decision:
     if _purges(view):
         if view.unseen:
             return _wait(Phase.UNKNOWN, view.unseen, view.now + LOOK_AGAIN)
+        if _purge_failed(view):
+            return _wait(None, "", view.memory.retry_at)
         return Decision(step=Step.CLAIM, phase=Phase.TERMINATING, message="claiming it to trash its images")
     if desired.wish is Wish.RUN and view.wanted.leaving:
         return _wait(Phase.STOPPED, view.wanted.leaving)

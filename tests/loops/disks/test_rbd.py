@@ -237,7 +237,9 @@ async def test_a_vm_is_purged_also_when_its_last_run_has_left_a_lock(world: Worl
     assert (ROOT in world.ceph.images, world.ceph.blocked(old.address)) == (False, True)
 
 
-async def test_an_image_that_a_stranger_holds_is_not_purged(world: World, node: SimNode) -> None:
+async def test_an_image_that_a_stranger_holds_is_purged_once_a_person_has_unlocked_it(
+    world: World, node: SimNode
+) -> None:
     await node.apply("web", {**SMALL, "deletionPolicy": "Delete", "disks": [DISK]})
     await node.until(lambda: node.phase("web") == "Running")
     stranger = world.ceph.client("10.77.0.9")
@@ -246,6 +248,10 @@ async def test_an_image_that_a_stranger_holds_is_not_purged(world: World, node: 
     assert "vcl disk unlock" in await refused(node)
     assert (ROOT in world.ceph.images, world.ceph.blocked(stranger.address)) == (True, False)
     assert node.views.record(keys.volume("ceph", "web.root"), VolumeRecord).trashed == ""
+    await node.until(lambda: not claim(node).node)
+    await node.locks.unlock("web", "root", [stranger.address])
+    await node.until(lambda: node.views.vm("web") is None)
+    assert ROOT not in world.ceph.images
 
 
 async def test_what_a_deleted_vm_has_left_behind_does_not_keep_another_one_from_its_image(

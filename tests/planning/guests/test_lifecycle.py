@@ -371,6 +371,13 @@ def test_a_purge_happens_under_a_claim_and_once() -> None:
     assert decide(replace(deleting, claim=replace(held, purged=True))).step is Step.RELEASE
 
 
+def test_a_purge_that_has_failed_holds_nothing_until_its_next_try() -> None:
+    failed = view(desired=DELETED, purge=True, memory=Memory(failed=Step.PURGE, retry_at=130.0))
+    assert decide(replace(failed, claim=replace(MINE, phase=ClaimPhase.PROVISIONING))).step is Step.RELEASE
+    assert (decide(failed).step, decide(failed).wake) == (Step.WAIT, 130.0)
+    assert decide(replace(failed, now=130.0)).step is Step.CLAIM
+
+
 # --- the model -----------------------------------------------------------------------------------------
 
 
