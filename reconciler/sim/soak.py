@@ -20,7 +20,7 @@ from reconciler.ports.fencer import Fencer
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Epoch, load
+from reconciler.resources.records import Epoch, SpecRecord, load
 from reconciler.resources.status import Phase, VmNodeStatus
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.people.archivists import Archivists
@@ -254,6 +254,10 @@ class _Run:
         loops = self._cluster.loops(master)
         assert loops is not None
         views: Views = loops.views
+        for vm, each in views.records(keys.spec(Kind.VIRTUAL_MACHINE, ""), SpecRecord).items():
+            if each.metadata.deletion_timestamp and not each.kept_until:
+                said = views.record(keys.node_status(Kind.VIRTUAL_MACHINE, vm), VmNodeStatus)
+                return f"vm {vm} is still being deleted: {said.message if said is not None else ''}"
         for vm in VMS:
             hosts, binding = running(self._cluster, vm), views.binding(vm)
             record = views.spec_record(Kind.VIRTUAL_MACHINE, vm)
