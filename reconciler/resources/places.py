@@ -19,6 +19,7 @@ class DiskPlace:
     VM when that is purged; one that was there before stays. `parent`: the identity of the image that it is
     built on. `node`: the only one that has it, empty when all see its pool. `left`: the VM has run without
     the disk since. `iso`: as in Disk; a CD holds nobody's data, so another one may take its place.
+    `before`: the record that the disk had, for as long as this image is being made.
     """
 
     disk: str
@@ -31,10 +32,16 @@ class DiskPlace:
     created: str = ""
     left: bool = False
     iso: str | None = None
+    before: DiskPlace | None = None
 
     @property
     def where(self) -> str:
         return where(self.pool, self.image)
+
+    @property
+    def with_earlier(self) -> tuple[DiskPlace, ...]:
+        """This one, and those whose place it has not taken yet; the latest first."""
+        return (self, *self.before.with_earlier) if self.before is not None else (self,)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

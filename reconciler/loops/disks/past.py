@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Set
+from dataclasses import replace
 
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import NVRAM, pool_of
@@ -31,15 +32,12 @@ async def past_of(
         # The VM has run without it, and on those: the name alone does not say which one is meant.
         return Past(volume=volume, others=instead)
     past = Past(place=place, volume=volume)
-    if place is not None:
-        if not moved(past, pool, image):
-            return past
+    if place is not None and moved(past, pool, image):
         try:
-            still = await look(context, place.pool, place.image)
+            past = Past(place=place, volume=volume, still=await look(context, place.pool, place.image))
         except DiskError as error:
             return Past(place=place, volume=volume, unknown=error.message)
-        return Past(place=place, volume=volume, still=still)
-    if info is not None:
+    if info is not None or (place is not None and not _came_to_nothing(disk, place, past)):
         return past
     vm = context.views.vm(record.metadata.name)
     if disk.name == NVRAM and vm is not None and any(each.replaces for each in vm.disks):
@@ -48,6 +46,12 @@ async def past_of(
     if volume is None or not volume.trashed:
         others += _purged(context, image)
     return Past(volume=volume, others=tuple(dict.fromkeys(others)))
+
+
+def _came_to_nothing(disk: Disk, place: DiskPlace, past: Past) -> bool:
+    """Whether the disk's first image was begun and no more: what was asked before that is asked again, for
+    the answer may have been taken back."""
+    return not (place.identity or place.before or past.still) and disk.replaces != place.where
 
 
 async def look(context: NodeContext, pool: str, image: str) -> ImageInfo | None:
@@ -87,7 +91,8 @@ async def _under_other_names(context: NodeContext, record: SpecRecord, disk: Dis
 async def _recorded(context: NodeContext, vm: str, uid: str, named: Set[tuple[str, str]]) -> list[DiskPlace]:
     """Those that were made and are not `named`, by name; no CDs and no UEFI variables."""
     places = context.views.places(vm, uid) or {}
-    data = (place for disk, place in sorted(places.items()) if disk != NVRAM and place.iso is None)
+    disks = [place for disk, place in sorted(places.items()) if disk != NVRAM and place.iso is None]
+    data = (replace(it, left=it.left or place.left) for place in disks for it in place.with_earlier)
     others = (place for place in data if (place.pool, place.image) not in named)
     return [place for place in others if place.identity or await _is_there(context, place)]
 

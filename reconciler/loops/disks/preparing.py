@@ -16,6 +16,7 @@ from reconciler.loops.disks.templates import Templates, backend_of
 from reconciler.loops.disks.vm_disks import disks_of, written_by_xml
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.devices import given
+from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.preparing import (
     Attachment,
     DiskAction,
@@ -318,7 +319,7 @@ class DiskWork:
             image=image,
             uid=record.metadata.uid,
             info=info,
-            past=await past_of(self._context, record, disk, places.get(disk.name), info),
+            past=await past_of(self._context, record, disk, in_force(disk, places.get(disk.name)), info),
             template=template,
             targets=self._context.views.specs(Kind.BACKUP_TARGET),
         )

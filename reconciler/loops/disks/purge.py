@@ -18,6 +18,7 @@ from reconciler.loops.disks.past import look
 from reconciler.loops.disks.records import may_be_anothers
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext
+from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.preparing import name_key, pool_of, require_pool
 from reconciler.planning.disks.purging import Others, pools_naming, spared
 from reconciler.resources import keys
@@ -115,7 +116,7 @@ class Purge:
         info = await backends[pool].inspect(name, timeout=context.deadlines.disk)
         if info is None:
             return None
-        place = views.record(keys.place(meta.uid, disk.name), DiskPlace)
+        place = in_force(disk, views.record(keys.place(meta.uid, disk.name), DiskPlace))
         volume = views.record(keys.volume(pool, name), VolumeRecord)
         if place is None:  # of a version that had no such records
             place = DiskPlace(disk=disk.name, pool=pool, image=name)

@@ -38,6 +38,9 @@ class Placing:
     shared: bool = False
     iso: str | None = None
 
+    def is_at(self, place: DiskPlace) -> bool:
+        return (place.pool, place.image) == (self.pool, self.image)
+
 
 async def may_be_anothers(context: NodeContext, uid: str, place: DiskPlace, info: ImageInfo) -> bool:
     """Whether the image has only the name of the one that the VM `uid` had. What a restore or a person puts
@@ -71,6 +74,9 @@ class DiskRecords:
         context, uid = self._context, placing.record.metadata.uid
         cache, node = context.views.cache, self.only_node(placing.pool)
         key = keys.place(uid, placing.disk)
+        before = (context.views.places(placing.record.metadata.name, uid) or {}).get(placing.disk)
+        if before is not None and (placing.is_at(before) or before.iso is not None):
+            before = before.before
         place = DiskPlace(
             disk=placing.disk,
             pool=placing.pool,
@@ -80,6 +86,7 @@ class DiskRecords:
             node=node,
             created=context.clock.wall(),
             iso=placing.iso,
+            before=before,
         )
         compares, puts = {key: cache.revision_of(key), **self._as_asked(placing.record)}, {key: dump(place)}
         if placing.parent:
@@ -128,9 +135,9 @@ class DiskRecords:
         elif anew and not placing.shared and known is not None:
             puts[volume_key] = dump(known)
         key = keys.place(meta.uid, placing.disk)
-        before = context.views.record(key, DiskPlace)
-        same = before is not None and (before.pool, before.image) == (placing.pool, placing.image)
-        if before is None or not same:
+        stored = context.views.record(key, DiskPlace)
+        before = next(filter(placing.is_at, stored.with_earlier if stored is not None else ()), None)
+        if before is None:
             before = DiskPlace(
                 disk=placing.disk,
                 pool=placing.pool,
@@ -143,8 +150,8 @@ class DiskRecords:
             before = replace(before, made=False)
         parent = placing.parent or before.parent
         iso = placing.iso if known is None else None  # what somebody has written to is no CD
-        after = replace(before, identity=info.identity, parent=parent, left=False, iso=iso)
-        if not same or after != before or of_older_store(context.views, key):
+        after = replace(before, identity=info.identity, parent=parent, left=False, iso=iso, before=None)
+        if after != stored or of_older_store(context.views, key):
             puts[key] = dump(after)
         return puts
 
@@ -152,7 +159,7 @@ class DiskRecords:
         """Whether the image was made for this VM, under another name of the disk, or of the VM perhaps."""
         vms = [(vm.name, vm.uid) for vm in (record.metadata, record.instead) if vm is not None]
         places = (place for vm in vms for place in (self._context.views.places(*vm) or {}).values())
-        if any(place.identity == identity and place.made for place in places):
+        if any(it.identity == identity and it.made for place in places for it in place.with_earlier):
             return True
         # Records of versions that had none of places say it of what a VM had made, or had found.
         older = volume is not None and volume.uid == record.metadata.uid and not volume.vm

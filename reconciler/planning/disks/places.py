@@ -23,9 +23,19 @@ def placed(name: str, vm: VirtualMachineSpec, places: Mapping[str, DiskPlace]) -
     return vm if disks == vm.disks else replace(vm, disks=disks)
 
 
+def in_force(disk: Disk, place: DiskPlace | None) -> DiskPlace | None:
+    """An image that is not finished is the disk only while the manifest gives up another for it."""
+    while place is not None and place.before is not None:
+        if disk.replaces in (place.where, place.before.where):
+            break
+        place = replace(place.before, left=place.left or place.before.left)
+    return place
+
+
 def placed_disk(vm: str, disk: Disk, place: DiskPlace | None) -> Disk:
     """What the manifest leaves open is as recorded. A CD of something else is an image of its own, as is a
     disk by the name of a CD: it would write to that."""
+    place = in_force(disk, place)
     if place is None:
         return disk
     image = place.image

@@ -30,13 +30,28 @@ class DiskAudit:
         self._read = read
         self._given_up: dict[str, dict[str, set[str]]] = {}
         """By VM and image that it has not run with yet, what was given up for that."""
+        self._ever: dict[tuple[str, str], set[str]] = {}
+        """The same of all images: an older store may have one as not finished."""
         self._apart: set[str] = set()
         """The VMs that have stood in a file while the one that they came instead of stood in another."""
         self.begin_anew()
 
     def begin_anew(self) -> None:
         """Of the store that is in place. It tells of a record only when the one before is gone."""
-        self._places = {key: load(DiskPlace, value) for key, value in self._read(keys.PLACES).items()}
+        self._places: dict[str, DiskPlace] = {}
+        for key, value in self._read(keys.PLACES).items():
+            uid = keys.owner_of(key)
+            for place in reversed(load(DiskPlace, value).with_earlier):
+                self._note(key, place)
+                if not place.identity:
+                    self._given_up.setdefault(uid, {})[place.where] = self._ever.get(
+                        (uid, place.where), set()
+                    )
+
+    def _note(self, key: str, place: DiskPlace) -> None:
+        """An image that is not finished does not take the place of one that is."""
+        if place.identity or place.left or key not in self._places or not _has(self._places[key]):
+            self._places[key] = place
 
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
@@ -51,7 +66,7 @@ class DiskAudit:
                 place = load(DiskPlace, put.value)
                 if not place.identity and not place.left:  # it is about to be made
                     self._judge(keys.owner_of(put.key), place, self._places.get(put.key))
-                self._places[put.key] = place
+                self._note(put.key, place)
 
     def _judge(self, uid: str, new: DiskPlace, before: DiskPlace | None) -> None:
         """`before`: the record that the disk had."""
@@ -72,6 +87,7 @@ class DiskAudit:
                 earlier.setdefault(before.where, set()).update(lost)
             lost.add(before.where)
         earlier[new.where] = named.union(*(earlier.get(where, ()) for where in named))
+        self._ever[uid, new.where] = earlier[new.where]
         for where in sorted(lost - earlier[new.where]):
             self.broken.append(f"{uid} gets the new image {new.where}, and had {where}")
         for key, value in self._read(keys.VOLUMES).items():

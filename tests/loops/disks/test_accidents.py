@@ -333,3 +333,62 @@ def test_no_image_is_made_on_an_answer_that_was_taken_back_meanwhile(people: Peo
     people.world.storage.cluster.apply(Txn(id="edit", puts=(Put(key=key, value=without),)))
     people.says("next", "files/data went into the trash with VM 'old'")
     assert "/files/data.raw" not in people.files.files
+
+
+def copied(into: str, gives_up: str = "files/web.root") -> str:
+    return f"{{{into}, replaces: {gives_up}, source: {{clone: {{pool: files, image: web.root}}}}}}"
+
+
+def fail_to_copy(people: People, *disks: str) -> None:
+    """web has run on files/web.root. Each of these is to take its place, and there is no room for it."""
+    people.save("new", pool("new", "/new"))
+    people.save("web", vm("web", ROOT))
+    people.runs("web", "/files/web.root.raw")
+    people.save("web", vm("web", ROOT, runStrategy="Halted"), wait=10.0)
+    room, people.files.total = people.files.total, -1
+    for disk in disks:
+        people.save("web", vm("web", disk))
+        people.says("web", "free some space")
+    people.files.total = room
+
+
+@pytest.mark.parametrize(
+    "tries",
+    [
+        [copied("name: root, pool: new")],
+        [copied("name: root, pool: files, image: one")],
+        [copied("name: root, pool: files, image: one"), copied("name: root, image: two", "files/one")],
+    ],
+    ids=["another pool", "another name", "twice"],
+)
+def test_a_vm_has_its_disk_again_when_a_failed_copy_is_taken_back(people: People, tries: list[str]) -> None:
+    fail_to_copy(people, *tries)
+    people.save("web", vm("web", "{name: root, size: 1Gi}"))
+    people.runs("web", "/files/web.root.raw")
+    assert sorted(people.files.files) == ["/files/web.root.raw"]
+    people.delete("web")
+    assert "/files/web.root.raw" not in people.files.files  # it is still known as made for the VM
+
+
+def test_a_purge_takes_the_disk_whose_failed_copy_was_taken_back(people: People) -> None:
+    fail_to_copy(people, copied("name: root, pool: new"))
+    people.save("web", vm("web", ROOT, runStrategy="Halted"))
+    people.delete("web")
+    assert "moved to their pools' trash: files/web.root" in people.events("web")
+
+
+@pytest.mark.parametrize("failed", ["root", "system"])
+def test_the_answer_for_a_failed_copy_is_none_for_an_empty_disk(people: People, failed: str) -> None:
+    fail_to_copy(people, copied(f"name: {failed}, pool: files, image: one"))
+    people.save("web", vm("web", "{name: system, size: 1Gi, pool: files}"))
+    people.says("web", "disk 'system'", "files/web.root (its disk 'root' until now)")
+    assert sorted(people.files.files) == ["/files/web.root.raw"]
+
+
+def test_a_copy_takes_the_place_of_one_that_has_failed(people: People) -> None:
+    fail_to_copy(people, copied("name: root, pool: files, image: one"))
+    people.save("web", vm("web", copied("name: root, image: two", "files/one")))
+    people.runs("web", "/files/two.raw")
+    people.save("web", vm("web", "{name: root, size: 1Gi}"))
+    people.power_cut("web")
+    people.runs("web", "/files/two.raw")

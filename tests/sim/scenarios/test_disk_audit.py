@@ -60,6 +60,21 @@ def test_a_disk_that_gives_up_its_own_image_answers_for_no_other_also_at_its_sec
     assert store.begins("new", replaces="fast/first") == []
 
 
+def test_an_answer_that_is_taken_back_before_the_image_is_finished_gives_up_nothing() -> None:
+    store = Store(ROOT)
+    assert store.begins("new", replaces="fast/first") == []
+    assert "u1 gets the new image ceph/new, and had fast/first" in store.begins("new")
+
+
+def test_what_was_given_up_for_an_image_is_so_again_when_an_older_store_has_that_as_not_finished() -> None:
+    store = Store()
+    assert store.begins("new", replaces="ceph/old") == []
+    pin = Pin(uid="u1", machine="q35", domain_uuid="u1")
+    store.audit.committed(Txn(id="runs", puts=(Put(key=keys.pin("web"), value=dump(pin)),)))
+    store.audit.begin_anew()
+    assert store.begins("newer", replaces="ceph/new") == []
+
+
 def test_a_disk_that_the_vm_has_run_without_answers_for_what_it_had_instead() -> None:
     assert Store(replace(ROOT, left=True)).begins("new", replaces="fast/first") == [
         "u1 gets the new image ceph/new, and had ceph/old"
