@@ -5,6 +5,7 @@ Invariants (SAFETY rules 5 and 17):
   to be proven gone, and its call to have succeeded: a source that ran on has written what the target's memory
   does not know. So while the source exists it wins, and the target's copy is ended.
 * The source calls at most once: `called` and the phase are written against each other's revisions.
+  If it has not called and has no guest, one that runs on the target got there otherwise, and goes on.
 * Both hosts are looked at after the source is done: a look counts only if it names the phase Resolving.
 * A claim with two nodes is emptied only with proof for both. What is not known is waited for.
 * One that an older store has as under way orders nothing, and what was said of it then proves nothing: the
@@ -18,6 +19,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
+from reconciler.resources.images import is_network_client
 from reconciler.resources.migrations import (
     ENDED,
     CallResult,
@@ -374,7 +376,8 @@ def _resolve(
             reason=f"waiting for node {' and node '.join(blind)} to say what it has of the guest{why}"
         )
     outdated = facts.record.outdated
-    left = _left_over(moving, here, there, heard=_heard(facts), outdated=outdated)
+    moved = source is not None and not source.called and here in FOUND_GONE
+    left = _left_over(moving, here, there, heard=_heard(facts), foreign=outdated or moved)
     if left:
         ordered = set(left) <= set(facts.record.ends)
         words = f"waiting for the copy on node {' and node '.join(left)} to be ended"
@@ -393,15 +396,15 @@ def _resolve(
 
 
 def _left_over(
-    moving: ClaimMigration, here: Look, there: Look, *, heard: bool, outdated: bool
+    moving: ClaimMigration, here: Look, there: Look, *, heard: bool, foreign: bool
 ) -> tuple[str, ...]:
-    """Whose copies are to be ended before it can be settled."""
+    """Whose copies are to be ended before it can be settled. `foreign`: none need be of its making."""
     both = ((moving.source, here), (moving.target, there))
     if Look.BROKEN in (here, there):
         return tuple(node for node, look in both if look not in FOUND_GONE)
     if here in FOUND_GONE and there is Look.READY and heard:
         return ()
-    if outdated:
+    if foreign:
         return tuple(node for node, look in both if look in NEVER_RAN)
     return () if there in FOUND_GONE else (moving.target,)
 
@@ -426,14 +429,14 @@ def kept(claim: Claim, *, resume: bool) -> Claim:
 
 def passed(claim: Claim, target: MigrationSide, *, resume: bool) -> Claim:
     """The target's alone. `resume`: its copy is paused by our order; the clients are in before. One that has
-    run for long has other clients perhaps, which its node records as after any older store."""
+    run may have other images: without its process in the claim, its node takes it over with those."""
     return replace(
         claim,
         node=target.node,
         machine=target.machine,
         boot_id=target.boot_id,
         session=target.session,
-        clients=target.clients,
+        clients=tuple(each for each in target.clients if resume or is_network_client(each)),
         former_clients=_lingering(claim.former_clients, claim.clients),
         migration=None,
         paused=resume,

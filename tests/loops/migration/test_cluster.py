@@ -489,3 +489,20 @@ def test_what_is_started_by_hand_in_the_place_of_the_guest_is_not_migrated(lab: 
     lab.migrate()
     assert lab.until_ended().message == f"another domain has taken its place on node {lab.source}"
     assert (*lab.cluster.guests(lab.source), *lab.cluster.guests(lab.target)) == (theirs,)
+
+
+def test_a_guest_that_is_on_the_target_before_its_migration_begins_goes_on_there(lab: Lab) -> None:
+    """Somebody has moved it by hand, and the source's vcld has not seen that yet."""
+    lab.world.node(lab.source).pause()
+    guest = by_hand.migrate(lab.cluster, "web", lab.target)
+    lab.world.run_for(0.3)
+    lab.migrate()
+    lab.world.run_for(0.5)
+    assert lab.record().phase is MigrationPhase.OPEN
+    lab.world.node(lab.source).resume()
+    assert lab.until_ended().phase is MigrationPhase.SUCCEEDED
+    lab.until_counting()
+    assert [(it.incarnation, it.life) for it in lab.cluster.guests(lab.target)] == [
+        (guest.incarnation, Life.ALIVE)
+    ]
+    assert [client.split(":")[0] for client in lab.claim().clients] == ["dummy", f"10.0.0.{lab.target[1]}"]

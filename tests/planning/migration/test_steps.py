@@ -190,6 +190,13 @@ def test_an_outdated_migration_ends_and_resumes_nothing_that_has_run(here, there
     assert told(next_step(replace(facts, record=withdrawn(facts.record)))) == expected
 
 
+@pytest.mark.parametrize("there", [RUN, PAU])
+def test_a_guest_that_was_on_the_target_before_is_not_recorded_as_having_the_claims_images(there) -> None:
+    target = side("r2", there, clients=("dummy:web", "10.0.0.2:0/7"))
+    step = next_step(at(MigrationPhase.RESOLVING, side("r1", A), target))
+    assert (step.claim.node, step.claim.clients, step.claim.paused) == ("r2", ("10.0.0.2:0/7",), False)
+
+
 def test_looks_from_before_the_end_of_the_call_say_nothing() -> None:
     early = side("r2", A, phase=MigrationPhase.RUNNING)
     assert told(next_step(at(MigrationPhase.RESOLVING, side("r1", RUN), early))) == "wait"
