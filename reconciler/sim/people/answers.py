@@ -70,6 +70,12 @@ class Answers:
         elif f"`virsh resume {vm}`" in status.message:
             by_hand.resume(cluster, vm)
 
+    def see_to_deletions(self) -> None:
+        """Of whatever VM: a purge can wait for a person as a start can."""
+        for item in self._cluster.world.storage.cluster.list(keys.spec(Kind.VIRTUAL_MACHINE, "")).items:
+            if (meta := load(SpecRecord, item.value).metadata).deletion_timestamp:
+                self.give(meta.name)
+
     def end_earlier(self) -> None:
         """Of whatever VM, also of one that is not theirs: its wait can keep a node from being deleted."""
         cluster, kind = self._cluster, Kind.VIRTUAL_MACHINE

@@ -111,7 +111,7 @@ class Users:
     def _empty(self, node: str, path: str) -> None:
         """An editor leaves all but nothing of a file, until its person sees that."""
         text = self._cluster.hosts[node].directory.files.get(path)
-        if text:
+        if text and b"\napiVersion" in text:
             self._save(node, path, left := self._note())
             self._emptied.append((path, left, text))
             wait = self._random.uniform(1.0, 10.0)
@@ -144,6 +144,7 @@ class Users:
                     self._fill(node, path, left, text)
         self._answers.end_earlier()
         self._answers.end_namesakes()
+        self._answers.see_to_deletions()
         for vm in VMS:
             self._answers.give(vm)
             if (
