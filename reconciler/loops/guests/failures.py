@@ -72,12 +72,13 @@ def take_over(context: NodeContext, name: str, state: VmState, claim: Claim | No
 
 
 def note_spec(state: VmState, meta: ObjectMeta) -> None:
-    """A spec that changed since the last failure is tried at once: it may be the correction."""
-    spec = (meta.uid, meta.generation)
-    if state.generation and (state.uid, state.generation) != spec:
+    """A spec that changed since the last failure is tried at once: it may be the correction. So is a
+    deletion."""
+    spec = (meta.uid, meta.generation, bool(meta.deletion_timestamp))
+    if state.generation and (state.uid, state.generation, state.deleted) != spec:
         state.memory = replace(state.memory, retry_at=0.0)
         state.failures = Failures()
-    state.uid, state.generation = spec
+    state.uid, state.generation, state.deleted = spec
 
 
 def note_failure(

@@ -154,6 +154,7 @@ class VmState:
     reset_id: str | None = None
     uid: str = ""
     generation: int = 0
+    deleted: bool = False
     written: VmNodeStatus | None = None
     loaded: bool = False
     intruder: str = ""

@@ -54,7 +54,7 @@ def apply_verb(request: VerbRequest, target: Target, intent: Intent) -> Intent:
 
     Raises ConflictError when the verb makes no sense now: the message says what does.
     """
-    if target.wish is Wish.DELETED:
+    if target.wish is Wish.DELETED and request.verb is not Verb.RETRY:  # a purge may wait for that word
         raise ConflictError(
             f"virtualmachine '{target.name}' is being deleted",
             cure="wait for `vcl get vm` to show that it is gone, then apply its manifest again",

@@ -245,7 +245,7 @@ def _migrated(vm: Missed, nodes: Nodes) -> str:
     return (
         f"a migration that vcl did not make took it to another host, and it goes on there: {where}. It is "
         "taken over once a node says that it has it; when it surely runs nowhere, "
-        f"`vcl retry {vm.name}` starts it"
+        f"say so with `vcl retry {vm.name}`"
     )
 
 

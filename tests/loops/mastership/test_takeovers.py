@@ -22,6 +22,7 @@ from reconciler.resources.status import Phase, VmNodeStatus
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Guest, Life
 from reconciler.sim.people import by_hand
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.store import Backup, MemoryCluster
@@ -508,6 +509,21 @@ def test_a_vm_that_went_to_a_host_outside_is_started_again_on_a_persons_word_onl
     verbs = Intents(loops.views, loops.writer, loops.ports.clock, loops.ports.ids)
     world.call("r1", lambda ports: verbs.apply(Verb.RETRY, "web"))
     lab.until_recorded("web")
+
+
+def test_a_vm_that_went_to_a_host_outside_is_purged_on_a_persons_word_only(world: World) -> None:
+    people = People(world)
+    people.save("web", people_vm("web", ROOT))
+    people.runs("web", "/files/web.root.raw")
+    by_hand.migrate(people.cluster, "web", "")
+    people.says("web", "a migration that vcl did not make")
+    ask_to_delete(people.cluster, "r1", Kind.VIRTUAL_MACHINE, "web")
+    world.run_for(60.0)
+    people.says("web", "`vcl retry web`")
+    assert people.files.trashed == []
+    ask_of_vm(people.cluster, "r1", Verb.RETRY, "web")
+    world.run_until(lambda: not people.stored(keys.spec(Kind.VIRTUAL_MACHINE, "web")), 30.0, "it is gone")
+    assert people.files.trashed == ["/files/.trash/web.root.raw.1"]
 
 
 @pytest.mark.parametrize("where", ["files", "ceph"])

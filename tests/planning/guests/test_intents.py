@@ -124,8 +124,8 @@ def test_asking_twice_changes_nothing(verb: Verb) -> None:
     assert ask(verb, RunStrategy.ALWAYS, once, id="second") is once
 
 
-@pytest.mark.parametrize("verb", Verb)
-def test_nothing_can_be_asked_of_a_vm_that_is_being_deleted(verb: Verb) -> None:
+@pytest.mark.parametrize("verb", sorted({*Verb} - {Verb.RETRY}))
+def test_nothing_but_another_try_can_be_asked_of_a_vm_that_is_being_deleted(verb: Verb) -> None:
     target = Target(name="web", strategy=RunStrategy.ALWAYS, wish=Wish.DELETED)
     with pytest.raises(ConflictError, match="being deleted"):
         apply_verb(VerbRequest(verb=verb, id="i", now="n"), target, Intent())
