@@ -128,11 +128,23 @@ class Purge:
         asked = sorted(pools_naming(name, others) - {pool})
         places = {(pool, name), *[(each, name) for each in asked if await self._has(each, name, info)]}
         why = spared(places, info.path, others, base, made=made)
+        why = why or self._had_by(others, info)
         if not why and await may_be_anothers(context, meta.uid, place, info):
             why = ANOTHER
         if not why:
             await refuse_unheard(context, meta.name, disk.name, pool, name)
         return _Image(pool=pool, name=name, info=info, volume=volume, why=why)
+
+    def _had_by(self, others: Others, info: ImageInfo) -> str:
+        """A manifest can name another image long before its VM has given this one up."""
+        views = self._context.views
+        for name in sorted(others.vms):
+            record = views.spec_record(Kind.VIRTUAL_MACHINE, name)
+            places = views.places(name, record.metadata.uid) if record is not None else None
+            had = (it for place in (places or {}).values() if not place.left for it in place.with_earlier)
+            if any(place.identity == info.identity for place in had):
+                return f"VM '{name}' has it"
+        return ""
 
     async def _has(self, pool: str, name: str, info: ImageInfo) -> bool:
         """Whether another pool may be the image's under another name; one that is away may."""

@@ -79,7 +79,7 @@ class DiskAudit:
         former = record.instead if record is not None and unasked and uid not in self._apart else None
         owners = (uid,) if former is None else (uid, former.uid)
         places = (load(DiskPlace, v) for owner in owners for v in self._read(keys.places(owner)).values())
-        lost = {old.where for old in places if _has(old) and not any(is_image(disk, old) for disk in disks)}
+        lost = {old.where for old in places if _has(old) and not any(_is_image(disk, old) for disk in disks)}
         lost.discard(new.where)
         earlier = self._given_up.setdefault(uid, {})
         if before is not None and _has(before):
@@ -110,7 +110,7 @@ def _has(place: DiskPlace) -> bool:
     return bool(place.identity) and not place.left
 
 
-def is_image(disk: Mapping[str, Any], old: DiskPlace) -> bool:
+def _is_image(disk: Mapping[str, Any], old: DiskPlace) -> bool:
     """Whether the disk is that image."""
     named = disk.get("image") == old.image or (disk["name"] == old.disk and "image" not in disk)
     return bool(named and disk.get("pool", old.pool) == old.pool)

@@ -12,7 +12,7 @@ from reconciler.resources import keys
 from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import SpecRecord, VolumeRecord, load
 from reconciler.resources.transactions import Txn
-from reconciler.sim.scenarios.disk_audit import SPECS, Read, is_image
+from reconciler.sim.scenarios.disk_audit import SPECS, Read
 
 
 class PurgeAudit:
@@ -62,7 +62,7 @@ class PurgeAudit:
             uid, disks = record.metadata.uid, record.spec.get("disks", ())
             named = any(keys.volume(disk.get("pool", ""), disk.get("image", "")) == key for disk in disks)
             places = (load(DiskPlace, each) for each in self._read(keys.places(uid)).values())
-            has = any(it.identity == stone.identity and is_image(d, it) for it in places for d in disks)
+            has = any(it.identity == stone.identity and not it.left for it in places)
             if uid != stone.uid and (has or named):
                 self.broken.append(f"{key} is purged with {stone.uid}, and is a disk of {uid}")
 

@@ -108,3 +108,24 @@ def test_an_image_that_is_made_after_an_older_store_goes_with_its_vm(people: Peo
     runs_once(people, "db", ROOT, "/files/db.root.raw")
     people.delete("db")
     assert people.files.trashed == ["/files/.trash/db.root.raw.1"]
+
+
+def test_an_image_stays_that_another_vm_has_until_it_is_said_which_one_that_is_to_have(
+    people: People,
+) -> None:
+    runs_once(people, "next", WEBS)
+    people.save("new", pool("new", "/new"))
+    people.save("next", vm("next", "{name: root, size: 1Gi, pool: new}"))
+    people.says("next", "disk 'root' is files/web.root, and the manifest has it in new/web.root")
+    people.delete("web")
+    assert "kept files/web.root: VM 'next' has it" in people.events("web")
+
+
+def test_a_purge_does_not_wait_for_the_next_try_of_a_start_that_keeps_failing(people: People) -> None:
+    people.save("next", vm("next", WEBS))
+    people.runs("next", FILE)
+    people.save("web", vm("web", ROOT))
+    people.says("web", "held by another VM", "(6 times)")
+    asked = people.world.now
+    people.delete("web")
+    assert people.world.now - asked < 5.0
