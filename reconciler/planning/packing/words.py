@@ -50,7 +50,7 @@ def refusal(state: State, vm: int, node: int) -> Why | None:
         against = (index for index in problem.groups_of[vm] if not state.allows(index, node))
         found += [(_conflict(state, index, node), problem.groups[index].name) for index in against]
         found += _short(state, vm, node)
-    if host.name in demand.failed:
+    if host.name in demand.failed and demand.failed[host.name].why != host.refuses:
         found.append((demand.failed[host.name].why, demand.failed[host.name].why))
     if not found:
         return None

@@ -63,6 +63,11 @@ def test_all_that_keeps_a_node_from_taking_a_vm_is_told_what_is_hardest_to_chang
     )
 
 
+def test_that_a_node_goes_down_is_told_once_also_to_the_vm_that_it_has_stopped() -> None:
+    stopped = vm("a", failed={"r1": FailedOn(count=0, why="goes down")})
+    assert told(plan([replace(R1, refuses="goes down")], [stopped], []).refused["a"]) == "r1: goes down"
+
+
 def test_of_nodes_that_refuse_alike_the_one_with_fewest_other_reasons_is_named() -> None:
     taint = (Taint(key="gpu"),)
     nodes = [replace(R1, name=f"n{number:02}", memory=GIB, taints=taint) for number in range(30)]
