@@ -158,7 +158,7 @@ def find(vms: Sequence[Running], nodes: Nodes) -> Found:
             if len(places) > 1:
                 twice[vm.name] = _twice(vm.name, places, owner)
             if not owner:
-                held[vm.name] = _twice(vm.name, {node: stray.uid for node, stray in strays.items()})
+                held[vm.name] = _unowned(vm.name, strays)
             continue
         node, stray = next(iter(strays.items()))
         if stray.uid != vm.uid and vm.claim is not None:
@@ -191,6 +191,18 @@ def _twice(name: str, places: Mapping[str, str], owner: str = "") -> str:
     )
 
 
+def _unowned(name: str, strays: Mapping[str, Stray], *also: str) -> str:
+    """Of several copies; `also`: a node that has one, and may not have said so yet. Of a migration that has
+    broken off, the source's copy is never older than the disks; the other one may be."""
+    places = dict.fromkeys(also, "") | {node: stray.uid for node, stray in strays.items()}
+    if any(stray.runs for stray in strays.values()) or len(set(places.values())) > 1:
+        return _twice(name, places)
+    return (
+        f"it stands still on node {' and on node '.join(sorted(places))}, as in the middle of a migration. "
+        f"If that stays so, end the copy that has arrived: `virsh destroy {name}` on the migration's target"
+    )
+
+
 def _earlier(stray: Stray, node: str) -> str:
     return (
         f"an earlier VM of this name ({stray.uid}) still runs on node {node}, on disks of that name: shut it "
@@ -204,9 +216,7 @@ def elsewhere(vm: Missed, nodes: Nodes, me: str) -> str:
     strays = {node: stray for node, stray in nodes.strays(vm.name).items() if node != me}
     for node, stray in strays.items():
         if vm.here:
-            return _twice(
-                vm.name, {me: ""} | {node: each.uid for node, each in nodes.strays(vm.name).items()}
-            )
+            return _unowned(vm.name, nodes.strays(vm.name), me)
         if stray.uid != vm.uid and vm.claim is not None:
             return _earlier(stray, node)
         return f"it runs on node {node}, as that node says, and is taken over there"

@@ -11,7 +11,7 @@ from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, Event, SpecRecord, load
 from reconciler.resources.status import MasterStatus, VmNodeStatus
-from reconciler.sim.guests.guests import Life
+from reconciler.sim.guests.guests import Arrival, Life
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.expect import running, stored
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_unlock
@@ -26,6 +26,7 @@ NEW_POOL = re.compile(r"(?:new image|has it in|an image) (\S+)/")
 GONE = re.compile(r"image '(\S+)' was there before")
 END = re.compile(r"`virsh (destroy|shutdown) \S+`|until a person ends it")
 EARLIER = re.compile(r"an earlier VM of this name \((?P<uid>\S+)\) still runs on node (?P<node>\S+),")
+ARRIVED = re.compile(r"that has arrived: `virsh destroy (\S+)`")
 PATIENT = 10.0
 """Seconds until a question that still stands is answered again."""
 
@@ -78,11 +79,8 @@ class Answers:
 
     def end_earlier(self) -> None:
         """Of whatever VM, also of one that is not theirs: its wait can keep a node from being deleted."""
-        cluster, kind = self._cluster, Kind.VIRTUAL_MACHINE
-        listed = cluster.world.storage.cluster.list
-        said = [load(VmNodeStatus, it.value).message for it in listed(keys.node_status(kind, "")).items]
-        said += [load(MasterStatus, it.value).message for it in listed(keys.master_status(kind, "")).items]
-        for message in said:
+        cluster = self._cluster
+        for message in self._all_said():
             if asked := EARLIER.search(message):
                 host = cluster.host_of(asked["node"])
                 for guest in cluster.guests(host):
@@ -98,6 +96,21 @@ class Answers:
             for host in cluster.hosts if claim.node else ():
                 if any(guest.name == name and guest.uid != claim.uid for guest in cluster.guests(host)):
                     by_hand.destroy(cluster, name, host)
+
+    def end_arrivals(self) -> None:
+        """Of a migration that has broken off, and of which an older store knows nothing."""
+        cluster = self._cluster
+        for message in self._all_said():
+            if asked := ARRIVED.search(message):
+                for host in cluster.hosts:
+                    if (asked[1], Arrival.COMPLETE) in ((it.name, it.arrival) for it in cluster.guests(host)):
+                        by_hand.destroy(cluster, asked[1], host)
+
+    def _all_said(self) -> list[str]:
+        listed, kind = self._cluster.world.storage.cluster.list, Kind.VIRTUAL_MACHINE
+        said = [load(VmNodeStatus, it.value).message for it in listed(keys.node_status(kind, "")).items]
+        said += [load(MasterStatus, it.value).message for it in listed(keys.master_status(kind, "")).items]
+        return said
 
     def _is_there(self, vm: str) -> bool:
         """Of a VM that they have removed they want nothing."""

@@ -144,6 +144,7 @@ class Users:
                     self._fill(node, path, left, text)
         self._answers.end_earlier()
         self._answers.end_namesakes()
+        self._answers.end_arrivals()
         self._answers.see_to_deletions()
         for vm in VMS:
             self._answers.give(vm)

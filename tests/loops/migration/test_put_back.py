@@ -9,7 +9,10 @@ import pytest
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
+from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase
+from reconciler.resources.records import load
+from reconciler.resources.status import VmNodeStatus
 from reconciler.sim.guests.guests import Arrival, Life
 from reconciler.sim.guests.wire import Stage
 from reconciler.sim.people import by_hand
@@ -37,6 +40,10 @@ def move(lab: Lab, to: str) -> None:
     lab.migrate(to)
     assert lab.until_ended().phase is MigrationPhase.SUCCEEDED
     lab.until_counting()
+
+
+def said(lab: Lab) -> str:
+    return load(VmNodeStatus, lab.stored(keys.node_status(Kind.VIRTUAL_MACHINE, "web"))).message
 
 
 def runs(lab: Lab) -> list[tuple[str, str]]:
@@ -160,3 +167,28 @@ def test_the_old_call_does_not_resume_what_a_later_one_has_left_paused(lab: Lab)
     by_hand.put(lab.cluster, lab.source, replace(guest, pause=PauseReason.MIGRATION))
     put_back(lab.cluster, backup, audits=lab.invariants)
     assert (lab.record().phase in ENDED, lab.running()) == (True, [])
+
+
+def test_of_a_guest_that_an_unknown_migration_has_left_paused_twice_a_person_is_told_which_copy_to_end(
+    lab: Lab,
+) -> None:
+    lab.tell(Verb.STOP)
+    lab.world.run_until(lambda: not lab.claim().node, 90.0, "it is off")
+    backup = lab.world.storage.cluster.backup()
+    lab.tell(Verb.START)
+    lab.until_counting()
+    ((source, run),) = runs(lab)
+    lab.cluster.wire.breaks["web"] = Stage.CONFIRM
+    lab.migrate(target := next(name for name in NODES if name != source), on=source)
+    lab.world.run_until(lambda: any(g.arrival is Arrival.COMPLETE for g in lab.cluster.guests(target)), 30.0)
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    lab.tell(Verb.START)
+    lab.world.run_for(5.0)
+    assert "it stands still on node" in said(lab)
+    assert "`virsh destroy web` on the migration's target" in said(lab)
+    by_hand.destroy(lab.cluster, "web", target)
+    lab.world.run_for(10.0)
+    assert "`virsh resume web`" in said(lab)
+    by_hand.resume(lab.cluster, "web")
+    lab.until_counting()
+    assert runs(lab) == [(source, run)]
