@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 
 import pytest
 
+from reconciler.loops.adoption.inventories import Inventories
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
@@ -87,6 +89,25 @@ def test_an_old_order_to_end_the_targets_copy_does_not_hit_the_guest(lab: Lab) -
     put_back(lab.cluster, backup, audits=lab.invariants)
     lab.until_counting()
     assert runs(lab) == before
+
+
+def test_no_copy_is_ended_while_the_acceptance_is_on_its_way_to_the_store(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Until then nothing in the store says that its orders are old."""
+    lab.cluster.wire.breaks["web"] = Stage.CONFIRM
+    backup = saved(lab, lambda record: record.ends == (lab.target,))
+    move(lab, lab.target)
+    before, step, until = runs(lab), Inventories.step, lab.world.now + 15.0
+
+    async def late(self: Inventories) -> None:
+        await asyncio.sleep(max(0.0, until - lab.world.now))
+        await step(self)
+
+    monkeypatch.setattr(Inventories, "step", late)
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    lab.until_counting()
+    assert (runs(lab), lab.record().outdated) == (before, True)
 
 
 def test_what_a_host_said_in_the_older_store_is_not_taken_for_what_it_has(lab: Lab) -> None:
