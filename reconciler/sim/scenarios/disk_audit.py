@@ -40,13 +40,15 @@ class DiskAudit:
         """Of the store that is in place. It tells of a record only when the one before is gone."""
         self._places: dict[str, DiskPlace] = {}
         for key, value in self._read(keys.PLACES).items():
-            uid = keys.owner_of(key)
+            self._given_up.setdefault(uid := keys.owner_of(key), {}).update(self._unfinished(uid))
             for place in reversed(load(DiskPlace, value).with_earlier):
                 self._note(key, place)
-                if not place.identity:
-                    self._given_up.setdefault(uid, {})[place.where] = self._ever.get(
-                        (uid, place.where), set()
-                    )
+
+    def _unfinished(self, uid: str) -> dict[str, set[str]]:
+        """What was given up for the images that the VM's disks are still to get."""
+        places = (load(DiskPlace, value) for value in self._read(keys.places(uid)).values())
+        begun = (it for place in places if not place.left for it in place.with_earlier if not it.identity)
+        return {it.where: self._ever.get((uid, it.where), set()) for it in begun}
 
     def _note(self, key: str, place: DiskPlace) -> None:
         """An image that is not finished does not take the place of one that is."""
@@ -61,7 +63,8 @@ class DiskAudit:
             self._places.pop(key, None)
         for put in txn.puts:
             if put.key.startswith(keys.PINS):
-                self._given_up.pop(load(Pin, put.value).uid, None)
+                uid = load(Pin, put.value).uid
+                self._given_up[uid] = self._unfinished(uid)
             elif put.key.startswith(keys.PLACES):
                 place = load(DiskPlace, put.value)
                 if not place.identity and not place.left:  # it is about to be made

@@ -9,7 +9,7 @@ import pytest
 
 from reconciler.resources import keys
 from reconciler.resources.places import DiskPlace
-from reconciler.resources.records import Pin, dump
+from reconciler.resources.records import Pin, dump, load
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.scenarios.disk_audit import SPECS, DiskAudit
 
@@ -33,6 +33,13 @@ class Store:
         self.values |= {f"{SPECS}web": json.dumps(record).encode(), put.key: put.value}
         self.audit.committed(Txn(id=image, puts=(put,)))
         return self.audit.broken
+
+    def runs(self, *, without: bool) -> None:
+        """`without`: the disk `root`."""
+        key = keys.place("u1", "root")
+        self.values[key] = dump(replace(load(DiskPlace, self.values[key]), left=without))
+        pin = Pin(uid="u1", machine="q35", domain_uuid="u1")
+        self.audit.committed(Txn(id="runs", puts=(Put(key=keys.pin("web"), value=dump(pin)),)))
 
 
 def test_a_new_image_for_which_nobody_gave_the_old_one_up_is_found() -> None:
@@ -66,12 +73,16 @@ def test_an_answer_that_is_taken_back_before_the_image_is_finished_gives_up_noth
     assert "u1 gets the new image ceph/new, and had fast/first" in store.begins("new")
 
 
-def test_what_was_given_up_for_an_image_is_so_again_when_an_older_store_has_that_as_not_finished() -> None:
+@pytest.mark.parametrize("taken_over", [False, True])
+def test_what_was_given_up_is_so_again_in_an_older_store_with_the_unfinished_image(taken_over: bool) -> None:
     store = Store()
     assert store.begins("new", replaces="ceph/old") == []
-    pin = Pin(uid="u1", machine="q35", domain_uuid="u1")
-    store.audit.committed(Txn(id="runs", puts=(Put(key=keys.pin("web"), value=dump(pin)),)))
+    older = dict(store.values)
+    store.runs(without=True)
+    store.values |= older
     store.audit.begin_anew()
+    if taken_over:
+        store.runs(without=False)
     assert store.begins("newer", replaces="ceph/new") == []
 
 
@@ -84,8 +95,7 @@ def test_a_disk_that_the_vm_has_run_without_answers_for_what_it_had_instead() ->
 def test_an_image_with_which_the_vm_runs_again_is_given_up_no_more() -> None:
     store = Store()
     assert store.begins("new", replaces="ceph/old") == []
-    pin = Pin(uid="u1", machine="q35", domain_uuid="u1")
-    store.audit.committed(Txn(id="runs", puts=(Put(key=keys.pin("web"), value=dump(pin)),)))
+    store.runs(without=True)
     assert store.begins("newer", replaces="ceph/new") == [
         "u1 gets the new image ceph/newer, and had ceph/old"
     ]
