@@ -214,9 +214,11 @@ def elsewhere(vm: Missed, nodes: Nodes, me: str) -> str:
     """Why the VM must not be started on `me`, because it runs on another host, or may; empty when it may
     start. A person's later word to start it counts for what nobody else can know."""
     strays = {node: stray for node, stray in nodes.strays(vm.name).items() if node != me}
+    if strays and vm.here:
+        return _unowned(vm.name, nodes.strays(vm.name), me)
+    if len(strays) > 1:
+        return _unowned(vm.name, strays)
     for node, stray in strays.items():
-        if vm.here:
-            return _unowned(vm.name, nodes.strays(vm.name), me)
         if stray.uid != vm.uid and vm.claim is not None:
             return _earlier(stray, node)
         return f"it runs on node {node}, as that node says, and is taken over there"

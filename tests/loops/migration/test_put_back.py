@@ -190,17 +190,22 @@ def test_the_old_call_does_not_resume_what_a_later_one_has_left_paused(lab: Lab)
     assert (lab.record().phase in ENDED, lab.running()) == (True, [])
 
 
+@pytest.mark.parametrize("third", [False, True], ids=["off in that store", "on a third node in that store"])
 def test_of_a_guest_that_an_unknown_migration_has_left_paused_twice_a_person_is_told_which_copy_to_end(
-    lab: Lab,
+    lab: Lab, third: bool
 ) -> None:
-    lab.tell(Verb.STOP)
-    lab.world.run_until(lambda: not lab.claim().node, 90.0, "it is off")
-    backup = lab.world.storage.cluster.backup()
-    lab.tell(Verb.START)
-    lab.until_counting()
+    if third:
+        backup = lab.world.storage.cluster.backup()
+        move(lab, lab.target)
+    else:
+        lab.tell(Verb.STOP)
+        lab.world.run_until(lambda: not lab.claim().node, 90.0, "it is off")
+        backup = lab.world.storage.cluster.backup()
+        lab.tell(Verb.START)
+        lab.until_counting()
     ((source, run),) = runs(lab)
     lab.cluster.wire.breaks["web"] = Stage.CONFIRM
-    lab.migrate(target := next(name for name in NODES if name != source), on=source)
+    lab.migrate(target := next(name for name in NODES if name not in (source, lab.source)), on=source)
     lab.world.run_until(lambda: any(g.arrival is Arrival.COMPLETE for g in lab.cluster.guests(target)), 30.0)
     put_back(lab.cluster, backup, audits=lab.invariants)
     lab.tell(Verb.START)
