@@ -301,6 +301,8 @@ def _stands_still(view: VmView, domain: Observed) -> Decision:
         note = "an I/O error on a disk paused the guest; is the storage full or away? It is tried again"
         return _wait(Phase.PAUSED, note, view.memory.io_retry_at)
     if domain.pause_reason is PauseReason.MIGRATION:
+        if view.elsewhere:
+            return _wait(Phase.PAUSED, f"a migration left it paused; {view.elsewhere}")
         note = "a migration outside vcl left it paused, and may have left it running elsewhere"
         return _wait(Phase.PAUSED, f"{note}; when it runs nowhere, `virsh resume {view.name}` lets it go on")
     return _wait(Phase.PAUSED, f"paused outside vcl; `vcl resume {view.name}` lets it go on")

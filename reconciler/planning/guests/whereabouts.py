@@ -195,7 +195,7 @@ def _unowned(name: str, strays: Mapping[str, Stray], *also: str) -> str:
     """Of several copies; `also`: a node that has one, and may not have said so yet. Of a migration that has
     broken off, the source's copy is never older than the disks; the other one may be."""
     places = dict.fromkeys(also, "") | {node: stray.uid for node, stray in strays.items()}
-    if any(stray.runs for stray in strays.values()) or len(set(places.values())) > 1:
+    if any(stray.runs for stray in strays.values()) or len(set(places.values()) - {""}) > 1:
         return _twice(name, places)
     return (
         f"it stands still on node {' and on node '.join(sorted(places))}, as in the middle of a migration. "

@@ -190,22 +190,23 @@ def test_the_old_call_does_not_resume_what_a_later_one_has_left_paused(lab: Lab)
     assert (lab.record().phase in ENDED, lab.running()) == (True, [])
 
 
-@pytest.mark.parametrize("third", [False, True], ids=["off in that store", "on a third node in that store"])
+@pytest.mark.parametrize("was", ["off", "on the source", "on the target", "on a third node"])
 def test_of_a_guest_that_an_unknown_migration_has_left_paused_twice_a_person_is_told_which_copy_to_end(
-    lab: Lab, third: bool
+    lab: Lab, was: str
 ) -> None:
-    if third:
-        backup = lab.world.storage.cluster.backup()
-        move(lab, lab.target)
-    else:
+    """`was`: in the older store."""
+    if was == "off":
         lab.tell(Verb.STOP)
         lab.world.run_until(lambda: not lab.claim().node, 90.0, "it is off")
-        backup = lab.world.storage.cluster.backup()
-        lab.tell(Verb.START)
-        lab.until_counting()
+    backup = lab.world.storage.cluster.backup()
+    lab.tell(Verb.START)
+    lab.until_counting()
+    if was in ("on the target", "on a third node"):
+        move(lab, lab.target)
     ((source, run),) = runs(lab)
+    target = lab.source if was == "on the target" else min({*NODES} - {source, lab.source})
     lab.cluster.wire.breaks["web"] = Stage.CONFIRM
-    lab.migrate(target := next(name for name in NODES if name not in (source, lab.source)), on=source)
+    lab.migrate(target, on=source)
     lab.world.run_until(lambda: any(g.arrival is Arrival.COMPLETE for g in lab.cluster.guests(target)), 30.0)
     put_back(lab.cluster, backup, audits=lab.invariants)
     lab.tell(Verb.START)
@@ -214,7 +215,8 @@ def test_of_a_guest_that_an_unknown_migration_has_left_paused_twice_a_person_is_
     assert "`virsh destroy web` on the migration's target" in said(lab)
     by_hand.destroy(lab.cluster, "web", target)
     lab.world.run_for(10.0)
-    assert "`virsh resume web`" in said(lab)
-    by_hand.resume(lab.cluster, "web")
+    restart = was == "on the target"  # the source has lost its image with that claim
+    assert f"`virsh {'destroy' if restart else 'resume'} web`" in said(lab)
+    (by_hand.destroy if restart else by_hand.resume)(lab.cluster, "web")
     lab.until_counting()
-    assert runs(lab) == [(source, run)]
+    assert (runs(lab) == [(source, run)]) is not restart
