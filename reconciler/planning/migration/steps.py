@@ -5,7 +5,8 @@ Invariants (SAFETY rules 5 and 17):
   to be proven gone, and its call to have succeeded: a source that ran on has written what the target's memory
   does not know. So while the source exists it wins, and the target's copy is ended.
 * The source calls at most once: `called` and the phase are written against each other's revisions.
-  If it has not called and has no guest, one that runs on the target got there otherwise, and goes on.
+  If it has not called, what is paused on it is another migration's doing, and stays so; unless it runs
+  there, a guest that runs on the target got there otherwise, and goes on.
 * Both hosts are looked at after the source is done: a look counts only if it names the phase Resolving.
 * A claim with two nodes is emptied only with proof for both. What is not known is waited for.
 * One that an older store has as under way orders nothing, and what was said of it then proves nothing: the
@@ -375,8 +376,8 @@ def _resolve(
         return Wait(
             reason=f"waiting for node {' and node '.join(blind)} to say what it has of the guest{why}"
         )
-    outdated = facts.record.outdated
-    moved = source is not None and not source.called and here in FOUND_GONE
+    outdated, called = facts.record.outdated, source is not None and source.called
+    moved = source is not None and not called and here is not Look.RUNNING
     left = _left_over(moving, here, there, heard=_heard(facts), foreign=outdated or moved)
     if left:
         ordered = set(left) <= set(facts.record.ends)
@@ -384,7 +385,7 @@ def _resolve(
         return Wait(reason=words) if ordered else End(nodes=left)
     if here not in FOUND_GONE:
         words, lost = _kept_words(facts, source), there is Look.DEAD
-        ours = not outdated or (source is not None and source.called and there in FOUND_GONE)
+        ours = called and (not outdated or there in FOUND_GONE)
         stays = kept(claim, resume=here is Look.PAUSED and ours)
         return Settle(claim=stays, phase=_unsuccessful(facts), message=words, retry=lost)
     if there not in FOUND_GONE and target is not None:

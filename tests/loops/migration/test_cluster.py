@@ -26,6 +26,7 @@ from reconciler.resources.transactions import Committed, Put, Txn, TxnResult
 from reconciler.sim.guests.guests import Faults, Life
 from reconciler.sim.guests.wire import Stage
 from reconciler.sim.people import by_hand
+from reconciler.sim.scenarios.verbs import ask_of_node
 from reconciler.sim.world import World
 from tests.loops.migration.lab import MOMENTS, Lab, at
 
@@ -506,3 +507,17 @@ def test_a_guest_that_is_on_the_target_before_its_migration_begins_goes_on_there
         (guest.incarnation, Life.ALIVE)
     ]
     assert [client.split(":")[0] for client in lab.claim().clients] == ["dummy", f"10.0.0.{lab.target[1]}"]
+
+
+def test_a_migration_that_never_began_does_not_resume_what_another_one_has_left_paused(lab: Lab) -> None:
+    """That one was made by hand, and the guest may run where it went."""
+    (guest,) = lab.cluster.guests(lab.source)
+    by_hand.put(lab.cluster, lab.source, replace(guest, pause=PauseReason.MIGRATION))
+    lab.world.run_for(5.0)
+    ran: set[str] = set()
+    lab.world.always(lambda: ran.update(lab.running()))
+    ask_of_node(lab.cluster, "r1", NodeVerb.DRAIN, lab.source)
+    lab.world.run_until(lab.asked, 10.0, "the drain tries to migrate it")
+    assert lab.until_ended().phase is MigrationPhase.FAILED
+    lab.world.run_for(30.0)
+    assert lab.source not in ran

@@ -190,6 +190,23 @@ def test_an_outdated_migration_ends_and_resumes_nothing_that_has_run(here, there
     assert told(next_step(replace(facts, record=withdrawn(facts.record)))) == expected
 
 
+@pytest.mark.parametrize(
+    ("here", "there", "expected"),
+    [
+        (PAU, A, "r1 Failed"),
+        (PAU, D, "r1 Failed"),
+        (PAU, RUN, "r1 Failed"),
+        (PAU, RDY, "end r2"),
+        (A, RDY, "end r2"),
+        (RUN, RUN, "end r2"),
+    ],
+)
+def test_what_is_paused_although_the_source_has_not_called_is_another_migrations(
+    here, there, expected
+) -> None:
+    assert told(next_step(resolving(here, there, called=False))) == expected
+
+
 @pytest.mark.parametrize("there", [RUN, PAU])
 def test_a_guest_that_was_on_the_target_before_is_not_recorded_as_having_the_claims_images(there) -> None:
     target = side("r2", there, clients=("dummy:web", "10.0.0.2:0/7"))
