@@ -215,8 +215,7 @@ def test_of_a_guest_that_an_unknown_migration_has_left_paused_twice_a_person_is_
     assert "`virsh destroy web` on the migration's target" in said(lab)
     by_hand.destroy(lab.cluster, "web", target)
     lab.world.run_for(10.0)
-    restart = was == "on the target"  # the source has lost its image with that claim
-    assert f"`virsh {'destroy' if restart else 'resume'} web`" in said(lab)
-    (by_hand.destroy if restart else by_hand.resume)(lab.cluster, "web")
+    assert "`virsh resume web`" in said(lab)
+    by_hand.resume(lab.cluster, "web")
     lab.until_counting()
-    assert (runs(lab) == [(source, run)]) is not restart
+    assert runs(lab) == [(source, run)]

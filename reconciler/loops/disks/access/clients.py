@@ -60,7 +60,12 @@ class NetworkClients:
                 )
             if never_ran(observed) and len({holder.client for holder in held.holders}) > 1:
                 state.intruder = self._story(held.identity, held.holders)
-        clients = {holder.client for held in found for holder in held.holders}
+        # What has run may have a copy on another node, which must not be cut off with it.
+        theirs = set() if never_ran(observed) else self._of_other_nodes()
+        clients: set[str] = set()
+        for held in found:
+            every = {holder.client for holder in held.holders}
+            clients |= {client for client in every if client_host(client) not in theirs} or every
         return replace(observed, clients=(*observed.clients, *sorted(clients)))
 
     async def sole(self, name: str, images: Iterable[str], addresses: Collection[str]) -> tuple[str, ...]:
@@ -116,6 +121,11 @@ class NetworkClients:
         """This host's, as Ceph knows them."""
         session = self._context.views.record(keys.session(self._context.node), Session)
         return session.addresses if session is not None else ()
+
+    def _of_other_nodes(self) -> set[str]:
+        """Addresses that are known not to be this host's."""
+        here, sessions = self._addresses(), self._context.views.records(keys.SESSIONS, Session).values()
+        return {address for each in sessions for address in each.addresses if here and address not in here}
 
     async def opened(self, images: Iterable[str]) -> tuple[str, ...]:
         """The clients of images that a running domain has just opened, and nobody else could have. Raises
