@@ -454,7 +454,8 @@ class MigrationHost:
         found = await self._clients.arrived(images, addresses, here.claim.clients)
         whole = all(found.values())
         kept.open = seen.incarnation if whole else ""
-        if look is Look.READY and not whole:
+        source = self._context.views.record(keys.migrating(here.record.id, here.record.source), MigrationSide)
+        if look is Look.READY and not whole and (source is None or source.called):  # else it is only ended
             raise ControllerUnavailable(
                 f"{here.guest.name} has not opened all its images, as far as Ceph says"
             )

@@ -23,6 +23,8 @@ from tests.loops.people import put_back
 
 pytestmark = pytest.mark.slow
 
+TWO_DISKS = VM.replace(b"1Mi}", b"1Mi}, {name: data, pool: ceph, size: 1Mi}")
+
 
 def saved(lab: Lab, when) -> object:
     """The store as it is once `when(record)` holds of a migration, which then goes on to its end."""
@@ -124,7 +126,7 @@ def test_what_a_host_said_in_the_older_store_is_not_taken_for_what_it_has(lab: L
 
 def test_the_claim_gets_the_disks_that_the_guest_has_by_now(lab: Lab) -> None:
     backup = saved(lab, in_phase(MigrationPhase.RUNNING))
-    lab.cluster.save("r1", "web.yaml", VM.replace(b"1Mi}", b"1Mi}, {name: data, pool: ceph, size: 1Mi}"))
+    lab.cluster.save("r1", "web.yaml", TWO_DISKS)
     lab.world.run_until(lambda: len(lab.claim().disks) == 2, 60.0, "it has another disk")
     lab.world.run_for(10.0)
     before, disks = runs(lab), lab.claim().disks
@@ -142,9 +144,15 @@ def test_a_guest_that_a_person_has_paused_since_stays_paused(lab: Lab) -> None:
     assert (runs(lab), lab.running(), lab.claim().node) == (before, [], lab.target)
 
 
-def test_the_success_of_the_old_call_does_not_resume_the_copy_of_a_later_one(lab: Lab) -> None:
+@pytest.mark.parametrize("lost", [False, True], ids=["with the same disks", "with a disk less"])
+def test_the_success_of_the_old_call_does_not_resume_the_copy_of_a_later_one(lab: Lab, lost: bool) -> None:
     """The source may have run on before it ended: then the copy's memory is older than its disk."""
+    if lost:
+        lab.cluster.save("r1", "web.yaml", TWO_DISKS)
+        lab.world.run_for(15.0)
     backup = saved(lab, in_phase(MigrationPhase.RESOLVING))
+    lab.cluster.save("r1", "web.yaml", VM + b"# later\n")
+    lab.world.run_for(90.0)
     move(lab, lab.source)
     lab.migrate()
 
