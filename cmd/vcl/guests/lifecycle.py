@@ -24,7 +24,7 @@ from vcl.api.session import UsageError, complain, connect
 from vcl.api.targets import vm_names
 from vcl.printing.durations import parse_duration
 from vcl.printing.progress import Progress
-from vcl.printing.waiting import Goal, deadline, look, phase_is, status_of, wait_for_all
+from vcl.printing.waiting import Goal, deadline, is_gone, look, phase_is, status_of, wait_for_all
 
 VM = info_for(Kind.VIRTUAL_MACHINE)
 
@@ -110,7 +110,7 @@ def _awaited(client: Client, verb: Verb, goals: Mapping[str, Goal], until: float
     for name, error in wait_for_all(client, VM, goals, until, progress):
         progress.end(f"{VM.singular}/{name}")
         if error is None:
-            print(f"{VM.singular}/{name} {verb.done}", flush=True)
+            print(f"{VM.singular}/{name} {'deleted' if goals[name] is is_gone else verb.done}", flush=True)
         else:
             complain(error)
             well = False
@@ -123,6 +123,8 @@ def _ask(client: Client, verb: Verb, name: str, how: How) -> tuple[Goal, str]:
     before = _honoured(look(client, VM, name), verb) if anew else None
     answer = client.verb(name, verb.name, {} if how.force is None else {"force": how.force})
     outcome, reached = _outcome(verb, status_of(answer)), phase_is(*verb.phases)
+    if verb.name == "retry" and status_of(answer).get("phase") == "Terminating":
+        return is_gone, outcome
     if not anew:
         return reached, outcome
 

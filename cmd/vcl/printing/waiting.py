@@ -62,7 +62,7 @@ def wait_for_all(
     client: Client, info: KindInfo, goals: Mapping[str, Goal], until: float, progress: Progress
 ) -> Iterator[tuple[str, VclError | None]]:
     """Look at all of them until each has reached its goal: the name and None as soon as it has, or why not
-    (TimedOut) at the deadline. Raises Unreachable when the daemon never answered."""
+    when it is gone or (TimedOut) at the deadline. Raises Unreachable when the daemon never answered."""
     pause, seen = FIRST_PAUSE, False
     left, items = dict(goals), dict[str, Object | None]()
     while left:
@@ -71,9 +71,10 @@ def wait_for_all(
         except Unreachable:
             if not seen:
                 raise
-        for name in [name for name in left if name in items and left[name](items[name])]:
-            del left[name]
-            yield name, None
+        for name in [name for name in left if name in items]:
+            if (reached := left[name](items[name])) or items[name] is None:
+                del left[name]
+                yield name, None if reached else VclError(f"{info.singular}/{name} was deleted meanwhile")
         for name in left:
             progress.say(f"{info.singular}/{name}", *_words(items.get(name)))
         seconds = until - time.monotonic()

@@ -100,6 +100,21 @@ def test_waiting_for_a_start_ends_when_the_vm_runs(vcl: Any, api: Any) -> None:
     assert result.out == "virtualmachine/db starting\nvirtualmachine/db running\n"
 
 
+def test_a_retry_of_a_vm_that_is_being_deleted_waits_until_it_is_gone(vcl: Any, api: Any) -> None:
+    api.add(vm("old", "Terminating"))
+    assert vcl("retry", "old", "--wait", "--timeout=0.2s").code == 1
+    api.on_get = lambda kind, name: api.objects.pop((kind, name), None)
+    result = vcl("retry", "old", "--wait", "--timeout=5s")
+    assert (result.code, result.out) == (0, "virtualmachine/old retrying\nvirtualmachine/old deleted\n")
+
+
+def test_nobody_waits_for_a_vm_that_is_deleted_meanwhile(vcl: Any, api: Any) -> None:
+    api.on_get = lambda kind, name: api.objects.pop((kind, "db"), None)
+    result = vcl("start", "db", "web", "--wait", "--timeout=5s")
+    assert (result.code, result.err) == (1, "error: virtualmachine/db was deleted meanwhile\n")
+    assert result.out.endswith("virtualmachine/web running\n")
+
+
 def test_a_restart_is_done_only_when_the_vm_was_started_anew(vcl: Any, api: Any) -> None:
     result = vcl("restart", "web", "--wait", "--timeout=0.2s")
     assert result.code == 1
