@@ -119,6 +119,7 @@ async def _stay(config: Config, homecoming: Homecoming, last: LastRun, heart: Wa
     supervisor = Supervisor(CLOCK, IDS)
     supervisor.start(lobby.loops())
     heart.empty = lambda: lobby.empty
+    heart.obstacle = lambda: lobby.obstacle
     try:
         await asyncio.Event().wait()
     finally:

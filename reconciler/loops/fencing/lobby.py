@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from functools import partial
 
 from reconciler.loops.host.supervisor import Life
-from reconciler.planning.fencing.homecoming import LastRun
+from reconciler.planning.fencing.homecoming import LastRun, kept_out_by
 from reconciler.ports.controller import Controller
-from reconciler.resources.errors import ControllerUnavailable, FenceFailed, NotOurs, VclError
+from reconciler.resources.errors import ControllerUnavailable, FenceFailed, VclError
 
 log = logging.getLogger(__name__)
 
@@ -44,6 +44,8 @@ class Lobby:
 
     def __init__(self, context: LobbyContext) -> None:
         self.empty = False
+        self.obstacle = ""
+        """What keeps the host out until a person sees to it."""
         self._context = context
 
     def loops(self) -> Mapping[str, Life]:
@@ -57,30 +59,39 @@ class Lobby:
         """One look at this host: end what is the cluster's, and see whether anything is left."""
         try:
             self.empty = await self._context.fenced() and await self._nothing_left()
-        except (ControllerUnavailable, FenceFailed) as error:
+        except FenceFailed as error:
             self.empty = False
             log.info("lobby: not known to be empty: %s", error)
+        except ControllerUnavailable as error:
+            self.empty = False
+            self._tell(f"what is left on it is not known: {error}")
 
     async def _nothing_left(self) -> bool:
-        context, found = self._context, False
+        context, found, staying = self._context, False, []
         for controller in context.controllers.values():
             for domain in await controller.lifecycle.inventory(timeout=WITHIN):
                 if domain.cluster_uid != context.last.cluster_uid or not domain.uid:
                     continue
                 found = True
-                if domain.node != context.node:
-                    why = f"{domain.name} has the mark of node {domain.node}, and keeps this fenced host out"
-                    log.warning("lobby: %s", NotOurs(why, cure=f"end it: virsh destroy {domain.name}"))
+                if domain.node != context.node:  # it came by hand, and was not taken over
+                    staying.append(domain.name)
                     continue
                 log.warning("this host was fenced: ending %s", domain.name)
                 try:
                     await controller.lifecycle.destroy(domain.name, uid=domain.uid, timeout=WITHIN)
                 except VclError as error:
                     log.warning("lobby: %s: %s", domain.name, error)
+                    staying.append(domain.name)
         if not found and context.guests() is not False:
-            log.info("lobby: a process of QEMU is left on this host, or that cannot be told")
+            self._tell("a process of QEMU is left on it, or that cannot be told: `pgrep -a qemu`")
             return False
+        self._tell(kept_out_by(context.node, staying) if staying else "")
         return not found
+
+    def _tell(self, obstacle: str) -> None:
+        if obstacle and obstacle != self.obstacle:
+            log.warning("node %s: %s", self._context.node, obstacle)
+        self.obstacle = obstacle
 
     async def _look(self) -> None:
         while True:

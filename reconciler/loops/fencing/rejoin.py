@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from reconciler.loops.membership.presence import Bearing
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer, conflicts
+from reconciler.planning.fencing.homecoming import kept_out_by
 from reconciler.planning.membership.machines import Machine, machine_of
 from reconciler.ports.clock import Clock
 from reconciler.resources import keys
@@ -135,8 +136,7 @@ class Rejoin:
         if not left or self._left_since is None:
             self._left_since, context.bearing.obstacle = now if left else None, ""
         elif now - self._left_since >= ENDED_WITHIN:
-            cure = "; ".join(f"virsh destroy {name}" for name in left)
-            words = f"it is fenced, and comes back when its guests are ended: `{cure}` on {context.node}"
+            words = kept_out_by(context.node, left)
             if words != context.bearing.obstacle:
                 log.warning("node %s: %s", context.node, words)
             context.bearing.obstacle = words

@@ -54,6 +54,8 @@ class WaitingHeart:
     def __init__(self, context: WaitingContext) -> None:
         self.empty: Callable[[], bool] | None = None
         """While this host is fenced (lobby.py): whether nothing of the cluster is left on it."""
+        self.obstacle: Callable[[], str] = str
+        """And what keeps it out."""
         self.looked: Callable[[], tuple[str, tuple[str, ...]]] = lambda: ("", ())
         """As PowerDown.word."""
         self._context = context
@@ -128,5 +130,5 @@ class WaitingHeart:
             hearsay=hearsay(said for name, said in self._said.items() if name in hears) if empty else 0,
             hears=hears,
             power=context.keeper.word(*self.looked()),
-            health=NodeHealth(store=False, problems=(reason,)),
+            health=NodeHealth(store=False, problems=tuple(filter(None, (reason, self.obstacle())))),
         )

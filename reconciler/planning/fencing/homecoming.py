@@ -7,7 +7,7 @@ blocklisted stays so, and the fence record goes on barring claims.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.planning.membership.machines import Machine
@@ -26,6 +26,12 @@ class LastRun:
     session: int = 0
     members: Mapping[str, Member] = field(default_factory=dict)
     node: str = ""
+
+
+def kept_out_by(node: str, guests: Iterable[str]) -> str:
+    """What a fenced node says of guests that it does not end itself."""
+    cure = "; ".join(f"virsh destroy {name}" for name in guests)
+    return f"it is fenced, and comes back when its guests are ended: `{cure}` on {node}"
 
 
 def may_let_itself_in(last: LastRun | None, now: LastRun, guests: bool | None) -> str:

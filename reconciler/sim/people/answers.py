@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from random import Random
 
+from reconciler.loops.reports.cluster import view_of
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
@@ -105,6 +106,16 @@ class Answers:
                 for host in cluster.hosts:
                     if (asked[1], Arrival.COMPLETE) in ((it.name, it.arrival) for it in cluster.guests(host)):
                         by_hand.destroy(cluster, asked[1], host)
+
+    def end_what_keeps_a_host_out(self) -> None:
+        """As `vcl get nodes` asks, and only a guest with another node's mark: its own it has to end."""
+        cluster = self._cluster
+        for loops in filter(None, map(cluster.loops, sorted(cluster.hosts))):
+            for line in view_of(loops).nodes:
+                for name in re.findall(r"virsh destroy ([^\s;`]+)", line.reason):
+                    host = cluster.host_of(line.name)
+                    if any(it.name == name and it.node != line.name for it in cluster.guests(host)):
+                        by_hand.destroy(cluster, name, host)
 
     def _all_said(self) -> list[str]:
         listed, kind = self._cluster.world.storage.cluster.list, Kind.VIRTUAL_MACHINE

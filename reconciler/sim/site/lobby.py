@@ -76,6 +76,7 @@ class WaitingRoom:
         lobby = self._lobby(self.site)
         supervisor.start(lobby.loops())
         heart.empty = lambda: lobby.empty
+        heart.obstacle = lambda: lobby.obstacle
 
     def _heart(self) -> WaitingHeart:
         return WaitingHeart(

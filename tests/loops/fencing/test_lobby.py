@@ -99,7 +99,21 @@ async def test_a_guest_with_another_nodes_mark_is_neither_ended_nor_overlooked(c
     await host.guest("odd", "ours", "r1")
     await host.lobby.step()
     assert (host.lobby.empty, await host.names()) == (False, ["odd"])
-    assert "keeps this fenced host out; end it: virsh destroy odd" in caplog.text
+    await host.lobby.step()
+    assert host.lobby.obstacle.endswith("when its guests are ended: `virsh destroy odd` on r3")
+    assert caplog.text.count("virsh destroy odd") == 1
+    await host.dummy.lifecycle.destroy("odd", uid="uid-odd", timeout=1.0)
+    await host.lobby.step()
+    assert (host.lobby.empty, host.lobby.obstacle) == (True, "")
+
+
+async def test_a_guest_that_cannot_be_ended_is_named() -> None:
+    host = Host()
+    await host.guest("web", "ours")
+    host.dummy.hypervisor.faults = Faults(unavailable=("destroy",))
+    await host.lobby.step()
+    assert not host.lobby.empty
+    assert "`virsh destroy web` on r3" in host.lobby.obstacle
 
 
 @pytest.mark.parametrize("processes", [True, None])
@@ -107,6 +121,7 @@ async def test_a_process_that_no_controller_knows_of_keeps_the_host_out(processe
     host = Host(processes=processes)
     await host.lobby.step()
     assert not host.lobby.empty
+    assert "a process of QEMU is left" in host.lobby.obstacle
 
 
 async def test_a_controller_that_does_not_answer_makes_it_unknown_again() -> None:
@@ -116,3 +131,4 @@ async def test_a_controller_that_does_not_answer_makes_it_unknown_again() -> Non
     host.dummy.hypervisor.faults = Faults(unavailable=("inventory",))
     await host.lobby.step()
     assert not host.lobby.empty
+    assert "what is left on it is not known" in host.lobby.obstacle

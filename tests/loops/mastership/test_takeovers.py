@@ -241,6 +241,26 @@ def test_a_fenced_node_names_the_guest_without_a_record_that_keeps_it_out(world:
     world.run_until(lambda: not view_of(lab.cluster.loops("r1")).nodes[2].reason, 10.0, "all is well")
 
 
+def test_a_daemon_that_starts_on_a_fenced_host_names_the_guest_that_came_by_hand(world: World) -> None:
+    lab = Lab(world, *NODES, where="ceph")
+    for name in ("db", "web"):
+        lab.save(name, vm(name, "ceph"))
+        lab.until_recorded(name)
+    assert "r3" in lab.copies("db").keys() - lab.copies("web").keys()
+    cordoned = MAINTENANCE.replace("maintenance", "unschedulable")  # so db does not start beside its old self
+    lab.save("nodes", "---\n".join(cordoned.format(name, "true") for name in ("r1", "r2")))
+    world.run_for(5.0)
+    world.node("r3").pause()
+    by_hand.migrate(lab.cluster, "web", "r3")
+    world.run_until(lambda: lab.cluster.site.bars("r3"), 30.0, "r3 is fenced")
+    world.node("r3").kill()
+    world.node("r3").start()
+    world.run_for(10.0)
+    assert "`virsh destroy web` on r3" in view_of(lab.cluster.loops("r1")).nodes[2].reason
+    by_hand.destroy(lab.cluster, "web", "r3")
+    world.run_until(lambda: not view_of(lab.cluster.loops("r1")).nodes[2].reason, 30.0, "r3 is back")
+
+
 def test_a_file_to_which_a_guest_without_a_record_writes_is_nobody_elses(world: World) -> None:
     lab, path = Lab(world, *NODES), "/files/next.root.raw"
     lab.cluster.files.add(path, size=1 << 20)
