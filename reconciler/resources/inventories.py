@@ -16,7 +16,8 @@ LEARNT = "learnt"
 class Stray:
     """A domain with vcl's mark that is on a node without a claim of that node, or with one that lacks some
     of its files. `uid`, `cluster_uid`, `node`: as marked; `images`: the paths that it may write to; `since`:
-    when the node first saw it so. `runs`: its CPUs do; one that is arriving stands still."""
+    when the node first saw it so. `runs`: its CPUs do; one that is arriving stands still. `paused`: it
+    stands still, and not for a migration."""
 
     name: str
     uid: str
@@ -26,6 +27,7 @@ class Stray:
     images: tuple[str, ...] = ()
     since: str = ""
     runs: bool = True
+    paused: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -96,6 +96,29 @@ def test_guests_of_a_cut_off_node_without_a_daemon_cannot_write_and_end_before_i
     proof.retire(vm)
 
 
+def test_a_guest_that_a_person_migrates_out_of_the_fence_arrives_paused_and_is_named(proof: Any) -> None:
+    """There it is a new client, which no blocklist has. Its first write that was refused has paused it."""
+    (worker, *_) = proof.workers()
+    others = {f"on-{node}": node for node in proof.others(worker)}  # so their hosts are set up for guests
+    proof.spread({**others, "freed": worker})
+    proof.fault.kill(worker, "vcld")
+    proof.fault.cut(worker)
+    owner = proof.restarts("freed", proof.last("freed")).node
+    proof.fault.mend(worker)
+    proof.until(lambda: proof.nodes[worker].stand_still("freed"), "a write of it is refused")
+    (third,) = set(proof.others(worker)) - {owner}
+    there = proof.nodes[third].host.address.ip
+    with proof.lab.audit.handing_over("freed.data"):
+        way = (f"qemu+tcp://{there}/system", f"tcp://{there}")
+        proof.nodes[worker].virsh("migrate", "--live", "--p2p", "freed", *way)
+        cure = f"`virsh destroy freed` on {third}"
+        proof.until(lambda: cure in str(proof.nodes[owner].ask("events", "vm/freed")), "people are told")
+        assert proof.nodes[third].stand_still("freed")
+        proof.nodes[third].virsh("destroy", "freed")
+    proof.fault.start(worker, "vcld")
+    proof.retire("freed", *others)
+
+
 def under_way(proof: Any, node: str) -> bool:
     """Whether a write of a guest is in the hands of its host's kernel, and was not answered."""
     told = proof.nodes[node].host.run("ss", "-tnH").stdout

@@ -207,6 +207,7 @@ class Inventories:
             images=seen.writable if seen is not None else (),
             since=before.since if before is not None else self._context.clock.wall(),
             runs=domain.phase is DomainPhase.RUNNING,
+            paused=domain.pause_reason in (PauseReason.USER, PauseReason.IO_ERROR),
         )
 
     def _departed(self, before: Inventory) -> tuple[Departed, ...]:

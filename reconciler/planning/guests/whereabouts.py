@@ -157,6 +157,8 @@ def find(vms: Sequence[Running], nodes: Nodes) -> Found:
                 places.setdefault(owner, vm.claim.uid)
             if len(places) > 1:
                 twice[vm.name] = _twice(vm.name, places, owner)
+            elif owner and (still := [node for node, it in strays.items() if it.paused and node != owner]):
+                twice[vm.name] = _paused_beside(vm.name, " and ".join(still), owner)
             if not owner:
                 held[vm.name] = _unowned(vm.name, strays)
             continue
@@ -188,6 +190,13 @@ def _twice(name: str, places: Mapping[str, str], owner: str = "") -> str:
     return (
         f"{what} on node {' and on node '.join(where)}{record}. Nothing is done to either {which}: look at "
         f"both, and end the one that is not needed with `virsh destroy {name}` on its host"
+    )
+
+
+def _paused_beside(name: str, where: str, owner: str) -> str:
+    return (
+        f"a guest of its name is paused on node {where}, and the record names {owner}. If it runs there, do "
+        f"not let the paused one go on: end that with `virsh destroy {name}` on {where}"
     )
 
 

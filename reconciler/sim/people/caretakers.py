@@ -73,7 +73,7 @@ class Movers:
 
     def _virsh(self, vm: str, target: str) -> None:
         world = self._cluster.world
-        if not world.node(target).on:
+        if not world.node(target).on or self._is_shut_out(vm):
             return
         try:
             by_hand.migrate(self._cluster, vm, target)
@@ -81,3 +81,12 @@ class Movers:
             world.say(f"virsh migrate {vm} to {target}: {error}")
         else:
             world.say(f"virsh migrate {vm} to {target}")
+
+    def _is_shut_out(self, vm: str) -> bool:
+        """Whether a fence has left a copy of it. On another host that would be a new client of Ceph, and
+        write before any daemon could see it: people are told not to (docs/safety.md)."""
+        site = self._cluster.site
+        if site is None:
+            return False
+        copies = {it.incarnation for host in self._cluster.hosts for it in site.living(host) if it.name == vm}
+        return any(site.blocklist.bars(qemu.client) for qemu in site.qemus if qemu.incarnation in copies)

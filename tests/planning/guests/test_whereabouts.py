@@ -87,6 +87,14 @@ def test_two_copies_are_a_persons_to_decide_and_an_arriving_one_is_none() -> Non
     assert "the record names r1" in find([owned], nodes(r2=said(11, stray()))).twice["web"]
 
 
+def test_a_paused_copy_beside_the_owners_is_named_and_an_arriving_one_is_not() -> None:
+    owned, arriving = Running(name="web", uid="u1", claim=Claim(node="r1", uid="u1")), stray(runs=False)
+    paused = replace(arriving, paused=True)
+    assert find([owned], nodes(r2=said(11, paused))).twice["web"].endswith("`virsh destroy web` on r2")
+    assert find([owned], nodes(r2=said(11, arriving))).twice == {}
+    assert find([owned], nodes(r1=said(11, paused))).twice == {}
+
+
 def test_another_vm_of_the_name_is_not_called_a_copy() -> None:
     owned = Running(name="web", uid="u1", claim=Claim(node="r1", uid="u1"))
     words = "different VMs of this name run on node r1 (u1) and on node r2 (u2)"
