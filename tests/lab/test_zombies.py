@@ -97,15 +97,16 @@ def test_guests_of_a_cut_off_node_without_a_daemon_cannot_write_and_end_before_i
 
 
 def test_a_guest_that_a_person_migrates_out_of_the_fence_arrives_paused_and_is_named(proof: Any) -> None:
-    """There it is a new client, which no blocklist has. Its first write that was refused has paused it."""
+    """There it is a new client, which no blocklist has. It is paused before the fence: after a write that
+    was refused, QEMU lets it go only at times."""
     (worker, *_) = proof.workers()
     others = {f"on-{node}": node for node in proof.others(worker)}  # so their hosts are set up for guests
     proof.spread({**others, "freed": worker})
     proof.fault.kill(worker, "vcld")
+    proof.nodes[worker].virsh("suspend", "freed")
     proof.fault.cut(worker)
     owner = proof.restarts("freed", proof.last("freed")).node
     proof.fault.mend(worker)
-    proof.until(lambda: proof.nodes[worker].stand_still("freed"), "a write of it is refused")
     (third,) = set(proof.others(worker)) - {owner}
     there = proof.nodes[third].host.address.ip
     with proof.lab.audit.handing_over("freed.data"):
