@@ -43,8 +43,8 @@ class Takeovers:
         self._write = write
         self.waits = ""
         self._began: float | None = None
-        self._twice: dict[str, float] = {}
-        self._told: set[str] = set()
+        self._twice: dict[tuple[str, str], float] = {}
+        self._told: set[tuple[str, str]] = set()
 
     async def look(self, vms: Mapping[str, VmRecords]) -> Mapping[str, str] | None:
         """Bind what runs beside the records to where it runs. By VM, why it is neither placed nor forgotten;
@@ -127,11 +127,12 @@ class Takeovers:
             log.info("vm %s: not placed: %s", name, why)
 
     def _tell(self, twice: Mapping[str, str]) -> None:
+        """Once, and again when the words change, as when a paused copy goes on."""
         now = self._context.clock.monotonic()
-        self._twice = {name: self._twice.get(name, now) for name in twice}
-        self._told &= twice.keys()
-        for name, since in sorted(self._twice.items()):
-            if name not in self._told and now - since >= TOLD_AFTER:
-                self._told.add(name)
-                log.error("vm %s: %s", name, twice[name])
-                self._context.event(EventType.WARNING, Kind.VIRTUAL_MACHINE, name, "RunsTwice", twice[name])
+        self._twice = {said: self._twice.get(said, now) for said in twice.items()}
+        self._told &= self._twice.keys()
+        for (name, words), since in sorted(self._twice.items()):
+            if (name, words) not in self._told and now - since >= TOLD_AFTER:
+                self._told.add((name, words))
+                log.error("vm %s: %s", name, words)
+                self._context.event(EventType.WARNING, Kind.VIRTUAL_MACHINE, name, "RunsTwice", words)
