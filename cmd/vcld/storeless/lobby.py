@@ -107,7 +107,7 @@ async def _fenced(homecoming: Homecoming) -> bool:
 async def _stay(config: Config, homecoming: Homecoming, last: LastRun, heart: WaitingHeart) -> None:
     node = host_identity(config).node
     controllers = build_controllers(config, node, last.cluster_uid)
-    lobby = Lobby(
+    heart.lobby = Lobby(
         LobbyContext(
             node=node,
             last=last,
@@ -117,9 +117,7 @@ async def _stay(config: Config, homecoming: Homecoming, last: LastRun, heart: Wa
         )
     )
     supervisor = Supervisor(CLOCK, IDS)
-    supervisor.start(lobby.loops())
-    heart.empty = lambda: lobby.empty
-    heart.obstacle = lambda: lobby.obstacle
+    supervisor.start(heart.lobby.loops())
     try:
         await asyncio.Event().wait()
     finally:

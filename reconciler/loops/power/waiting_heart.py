@@ -12,6 +12,7 @@ import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from reconciler.loops.fencing.lobby import Lobby
 from reconciler.loops.host.supervisor import Life
 from reconciler.loops.membership.heartbeats import read_heartbeat, send_heartbeat
 from reconciler.loops.power.orders import OrderKeeper
@@ -52,10 +53,8 @@ class WaitingHeart:
     """`loops` are to run until the store opens."""
 
     def __init__(self, context: WaitingContext) -> None:
-        self.empty: Callable[[], bool] | None = None
-        """While this host is fenced (lobby.py): whether nothing of the cluster is left on it."""
-        self.obstacle: Callable[[], str] = str
-        """And what keeps it out."""
+        self.lobby: Lobby | None = None
+        """While this host is fenced."""
         self.looked: Callable[[], tuple[str, tuple[str, ...]]] = lambda: ("", ())
         """As PowerDown.word."""
         self._context = context
@@ -115,9 +114,9 @@ class WaitingHeart:
     def _heartbeat(self) -> Heartbeat:
         context = self._context
         since = context.clock.monotonic() - 2 * context.timers.mesh_silent
-        reason = WAITS if self.empty is None else FENCED
+        lobby = self.lobby
+        reason, empty, obstacle = (FENCED, lobby.empty, lobby.obstacle) if lobby else (WAITS, False, "")
         hears = tuple(sorted(name for name, at in self._heard.items() if at >= since))
-        empty = self.empty is not None and self.empty()
         return Heartbeat(
             node=context.node,
             session=context.last.session,
@@ -125,10 +124,10 @@ class WaitingHeart:
             sequence=self._number,
             version=context.version,
             reason=reason,
-            waits=self.empty is None,
+            waits=lobby is None,
             empty=empty,
             hearsay=hearsay(said for name, said in self._said.items() if name in hears) if empty else 0,
             hears=hears,
             power=context.keeper.word(*self.looked()),
-            health=NodeHealth(store=False, problems=tuple(filter(None, (reason, self.obstacle())))),
+            health=NodeHealth(store=False, problems=tuple(filter(None, (reason, obstacle)))),
         )

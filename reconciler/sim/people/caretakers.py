@@ -88,5 +88,5 @@ class Movers:
         site = self._cluster.site
         if site is None:
             return False
-        copies = {it.incarnation for host in self._cluster.hosts for it in site.living(host) if it.name == vm}
-        return any(site.blocklist.bars(qemu.client) for qemu in site.qemus if qemu.incarnation in copies)
+        copies = (it for host in self._cluster.hosts for it in site.living(host) if it.name == vm)
+        return any(any(site.barred_clients(copy)) for copy in copies)

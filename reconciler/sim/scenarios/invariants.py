@@ -177,8 +177,7 @@ class Invariants:
     def _is_barred(self, guest: Guest) -> bool:
         """Whether each of its own clients of Ceph is on the blocklist."""
         site = self._cluster.site
-        mine = [qemu for qemu in site.qemus if qemu.incarnation == guest.incarnation] if site else []
-        return site is not None and all(site.blocklist.bars(qemu.client) for qemu in mine)
+        return site is not None and all(site.barred_clients(guest))
 
     def _no_loop_failed(self) -> None:
         lines = self._cluster.world.log.lines

@@ -199,6 +199,10 @@ class SiteCeph:
         for qemu in self._of(after):
             qemu.counter = known.get(qemu.images[0]) if qemu.images else None
 
+    def barred_clients(self, guest: Guest) -> list[bool]:
+        """For each of its own clients, whether that is on the blocklist."""
+        return [self.blocklist.bars(qemu.client) for qemu in self._of(guest)]
+
     def _of(self, guest: Guest) -> list[Qemu]:
         return [qemu for qemu in self.qemus if qemu.incarnation == guest.incarnation]
 

@@ -73,10 +73,8 @@ class WaitingRoom:
                     break
             await asyncio.sleep(LOOK)
         self.ports.log("this host is fenced: waiting to be let in")
-        lobby = self._lobby(self.site)
-        supervisor.start(lobby.loops())
-        heart.empty = lambda: lobby.empty
-        heart.obstacle = lambda: lobby.obstacle
+        heart.lobby = self._lobby(self.site)
+        supervisor.start(heart.lobby.loops())
 
     def _heart(self) -> WaitingHeart:
         return WaitingHeart(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 
 from reconciler.loops.power.orders import OrderKeeper
 from reconciler.loops.power.waiting_heart import WaitingContext, WaitingHeart
@@ -103,7 +104,7 @@ def test_heartbeats_go_to_all_others_in_the_last_sessions_name_and_each_is_later
 def test_on_a_fenced_host_it_says_whether_anything_is_left() -> None:
     host = Host()
     for left in (True, False):
-        host.heart.empty = lambda left=left: not left  # type: ignore[misc]
+        host.heart.lobby = SimpleNamespace(empty=not left, obstacle="")
         assert (host.said().waits, host.said().empty) == (False, not left)
 
 
