@@ -50,7 +50,7 @@ def cluster(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
             yield from ceph.findings(machine, config, diagnosis, pools)
     if config.clustered:
         yield from mesh.findings(machine, vcld, config)
-        yield from migration.listening(machine, config)
+        yield from migration.findings(machine, config)
     if config.clustered and diagnosis is not None:
         yield from mesh.peers(machine, config, diagnosis)
 

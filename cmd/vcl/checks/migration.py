@@ -1,8 +1,12 @@
-"""Whether other hosts can migrate guests to this one: as distributions ship it, libvirt listens to none."""
+"""Who can migrate guests to this host: as distributions ship it, libvirt listens to no other, and then it
+takes a guest from anybody."""
 
 from __future__ import annotations
 
+import os
+import shlex
 from collections.abc import Iterator
+from importlib.resources import files
 from urllib.parse import urlsplit
 
 from reconciler.adapters.libvirt.connection.options import MigrationOptions
@@ -10,14 +14,38 @@ from vcl.checks.machine import Finding, Level, Machine
 from vcl.checks.virtualization import is_split
 from vcl.host.node_config import NodeConfig
 
+HOOK = "/etc/libvirt/hooks/qemu.d/vcl"
 _PORTS = {"tcp": 16509, "tls": 16514}
 
 
-def listening(machine: Machine, config: NodeConfig) -> Iterator[Finding]:
-    """libvirt answers where this node tells the others to connect. A way such as ssh is not tried."""
+def findings(machine: Machine, config: NodeConfig) -> Iterator[Finding]:
+    """Of a node that has libvirt."""
     controllers = config.said.get("controllers")
-    if controllers is not None and "libvirt" not in controllers:
-        return
+    if controllers is None or "libvirt" in controllers:
+        yield from _listening(machine, config)
+        yield _hook(machine)
+
+
+def _hook(machine: Machine) -> Finding:
+    """It is the host's owner who installs it, since it takes `virsh migrate` away."""
+    if machine.access(HOOK, os.X_OK):
+        message = "libvirt's hook lets only vcl start and migrate its guests"
+    elif machine.exists(HOOK):
+        message = f"{HOOK} is switched off, as it is not executable: `virsh` may migrate vcl's guests"
+    else:
+        shipped = shlex.quote(str(files("reconciler.adapters.libvirt") / "hook.sh"))
+        return Finding(
+            check="libvirt-hook",
+            level=Level.WARN,
+            message="`virsh migrate` can bring a guest from a fenced host to this one, where it writes to "
+            "its disks beside its successor (docs/migration.md#only-by-vcl)",
+            cure=f"install -D {shipped} {HOOK} && pkill -HUP -x 'libvirtd|virtqemud'",
+        )
+    return Finding(check="libvirt-hook", level=Level.OK, message=message)
+
+
+def _listening(machine: Machine, config: NodeConfig) -> Iterator[Finding]:
+    """libvirt answers where this node tells the others to connect. A way such as ssh is not tried."""
     said = config.value("controllers", "libvirt", "migration")
     said = said if isinstance(said, dict) else {}
     options = MigrationOptions(connect=str(said.get("connect") or ""), tls=bool(said.get("tls")))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -12,6 +13,7 @@ from typing import Any
 import pytest
 from vcl.checks.cluster import cluster, configuration, other_clients
 from vcl.checks.machine import Daemon, Finding, Level, Machine
+from vcl.checks.migration import HOOK
 from vcl.host.here import REFUSED
 
 from reconciler.adapters.membership.trust.pki import make_ca, make_node_certificate
@@ -68,9 +70,10 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def well(tmp_path: Path, certificates: Path) -> Machine:
     """A node on which all is well."""
-    vcl, ceph = tmp_path / "etc/vcl", tmp_path / "etc/ceph"
-    for directory in (vcl, ceph, tmp_path / "proc/1"):
+    vcl, ceph, hook = tmp_path / "etc/vcl", tmp_path / "etc/ceph", tmp_path / HOOK.lstrip("/")
+    for directory in (vcl, ceph, hook.parent, tmp_path / "proc/1"):
         directory.mkdir(parents=True)
+    hook.touch(mode=0o755)
     (vcl / "vcld.yaml").write_text(CONFIG)
     shutil.copytree(certificates, vcl, dirs_exist_ok=True)
     for secret in (vcl / "secret", ceph / "ceph.client.vcl.keyring"):
@@ -358,3 +361,18 @@ def test_a_libvirt_that_no_guest_can_migrate_to_is_a_warning_with_the_commands_o
 def test_nothing_is_said_of_migrations_that_need_no_port_of_libvirt(well: Machine, said: str) -> None:
     well.path("/etc/vcl/vcld.yaml").write_text(f"{CONFIG}controllers: {said}\n")
     assert "migration" not in {finding.check for finding in found(well)}
+
+
+def test_a_host_without_the_hook_is_told_how_to_install_it(well: Machine) -> None:
+    well.path(HOOK).unlink()
+    finding = only(well)
+    assert (finding.check, finding.level) == ("libvirt-hook", Level.WARN)
+    install, _, shipped, place, *_ = shlex.split(finding.cure)
+    assert (install, place) == ("install", HOOK)
+    assert Path(shipped).read_text().startswith("#!/bin/sh\n")
+
+
+def test_a_hook_that_is_switched_off_is_named_and_no_warning(well: Machine) -> None:
+    well.path(HOOK).chmod(0o644)
+    (finding,) = (each for each in found(well) if each.check == "libvirt-hook")
+    assert (finding.level, "is switched off" in finding.message) == (Level.OK, True)
