@@ -9,6 +9,10 @@ from vcl.checks.migration import HOOK
 pytestmark = [pytest.mark.ceph, pytest.mark.libvirt, pytest.mark.slow]
 
 REFUSAL = "kept is a VM of vcl's"
+MARKED = (
+    "<domain type='qemu'><name>kept</name><memory>16384</memory><os><type>hvm</type></os>"
+    "<metadata><vcl:domain xmlns:vcl='urn:vcl:domain:1'/></metadata></domain>"
+)
 
 
 @pytest.fixture
@@ -66,3 +70,13 @@ def test_a_saved_guest_does_not_go_on_beside_the_one_that_vcl_has_started_since(
     proof.until(lambda: proof.last("kept").number > before.number, "vcl starts it again")
     assert REFUSAL in refusal(proof, other, "restore", f"/{saved}")
     proof.retire("kept")
+
+
+@pytest.mark.usefixtures("hooked")
+def test_a_hook_that_is_not_executable_refuses_nothing(proof):
+    node = proof.nodes["r1"]
+    (node.host.files / "etc/libvirt/kept.xml").write_text(MARKED)
+    assert REFUSAL in refusal(proof, "r1", "create", "/etc/libvirt/kept.xml")
+    node.host.run("chmod", "-x", HOOK)
+    node.virsh("create", "/etc/libvirt/kept.xml")
+    node.virsh("destroy", "kept")
