@@ -34,6 +34,24 @@ def counts_on(proof: Any, node: str, vm: str) -> None:
     proof.until(lambda: (ticks(proof, node, vm)[-1:] or [0])[0] >= seen[0] + 3, f"{vm} counts on {node}")
 
 
+def by_hand(proof: Any, vm: str, target: str) -> tuple[str, ...]:
+    """The words for `virsh` with which a person migrates it there."""
+    there = proof.nodes[target].host.address.ip
+    return ("migrate", "--live", "--p2p", vm, f"qemu+tcp://{there}/system", f"tcp://{there}")
+
+
+def left_behind(proof: Any, vm: str, node: str) -> tuple[str, str]:
+    """Have that node fenced, without its daemon and with the guest left on it; where the VM runs then, and
+    the third node. It is paused before the fence: after a refused write, QEMU lets it go only at times."""
+    proof.fault.kill(node, "vcld")
+    proof.nodes[node].virsh("suspend", vm)
+    proof.fault.cut(node)
+    owner = proof.restarts(vm, proof.last(vm)).node
+    proof.fault.mend(node)
+    (third,) = set(proof.others(node)) - {owner}
+    return owner, third
+
+
 def copying(proof: Any, vm: str) -> int:
     """How much has come over, in percent."""
     return int(migration(proof, vm).get("status", {}).get("progress", {}).get("percent", 0))

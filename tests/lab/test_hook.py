@@ -3,9 +3,12 @@ so none leaves a fence (SAFETY rule 17). Without it: test_zombies.py."""
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 from vcl.checks.migration import HOOK
 
+moving = sys.modules["vcl_lab_migrating"]
 pytestmark = [pytest.mark.ceph, pytest.mark.libvirt, pytest.mark.slow]
 
 REFUSAL = "kept is a VM of vcl's"
@@ -42,15 +45,8 @@ def test_vcl_starts_and_migrates_a_guest_and_virsh_gets_it_out_of_no_fence(proof
     assert proof.nodes[worker].virsh("domstate", "kept").strip() == "running"
     assert list(proof.pids("kept")["kept"]) == [pid]
 
-    proof.fault.kill(worker, "vcld")
-    proof.nodes[worker].virsh("suspend", "kept")
-    proof.fault.cut(worker)
-    owner = proof.restarts("kept", proof.last("kept")).node
-    proof.fault.mend(worker)
-    (third,) = set(proof.others(worker)) - {owner}
-    there = proof.nodes[third].host.address.ip
-    way = (f"qemu+tcp://{there}/system", f"tcp://{there}")
-    assert REFUSAL in refusal(proof, worker, "migrate", "--live", "--p2p", "kept", *way)
+    _, third = moving.left_behind(proof, "kept", worker)
+    assert REFUSAL in refusal(proof, worker, *moving.by_hand(proof, "kept", third))
     copied = proof.nodes[third].host.files / "etc/libvirt/kept.xml"
     copied.write_text(proof.nodes[worker].virsh("dumpxml", "--migratable", "kept"))
     assert REFUSAL in refusal(proof, third, "create", "/etc/libvirt/kept.xml")

@@ -134,11 +134,10 @@ def test_a_store_from_the_middle_of_a_migration_neither_ends_nor_resumes_the_gue
 def test_a_guest_that_a_person_migrates_is_taken_over_where_it_runs(proof: Any) -> None:
     source, target = proof.workers()
     proof.run("carried", source)
-    before, there = proof.last("carried"), proof.nodes[target].host.address.ip
+    before = proof.last("carried")
     proof.steady("carried")
     with proof.lab.audit.handing_over("carried.data"):
-        way = (f"qemu+tcp://{there}/system", f"tcp://{there}")
-        proof.nodes[source].virsh("migrate", "--live", "--p2p", "carried", *way)
+        proof.nodes[source].virsh(*moving.by_hand(proof, "carried", target))
     proof.until(lambda: claimed(proof, "carried") == target, f"{target} has taken it over")
     assert proof.homes("carried") == [target]
     assert proof.count("carried")["carried"].number == before.number

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 cluster = sys.modules["vcl_lab_cluster"]
+moving = sys.modules["vcl_lab_migrating"]
 pytestmark = [pytest.mark.ceph, pytest.mark.libvirt, pytest.mark.slow]
 
 FROZEN = 60.0
@@ -97,21 +98,13 @@ def test_guests_of_a_cut_off_node_without_a_daemon_cannot_write_and_end_before_i
 
 
 def test_a_guest_that_a_person_migrates_out_of_the_fence_arrives_paused_and_is_named(proof: Any) -> None:
-    """There it is a new client, which no blocklist has. It is paused before the fence: after a write that
-    was refused, QEMU lets it go only at times."""
+    """There it is a new client, which no blocklist has."""
     (worker, *_) = proof.workers()
     others = {f"on-{node}": node for node in proof.others(worker)}  # so their hosts are set up for guests
     proof.spread({**others, "freed": worker})
-    proof.fault.kill(worker, "vcld")
-    proof.nodes[worker].virsh("suspend", "freed")
-    proof.fault.cut(worker)
-    owner = proof.restarts("freed", proof.last("freed")).node
-    proof.fault.mend(worker)
-    (third,) = set(proof.others(worker)) - {owner}
-    there = proof.nodes[third].host.address.ip
+    owner, third = moving.left_behind(proof, "freed", worker)
     with proof.lab.audit.handing_over("freed.data"):
-        way = (f"qemu+tcp://{there}/system", f"tcp://{there}")
-        proof.nodes[worker].virsh("migrate", "--live", "--p2p", "freed", *way)
+        proof.nodes[worker].virsh(*moving.by_hand(proof, "freed", third))
         cure = f"`virsh destroy freed` on {third}"
         proof.until(lambda: cure in str(proof.nodes[owner].ask("events", "vm/freed")), "people are told")
         assert proof.nodes[third].stand_still("freed")
