@@ -55,6 +55,17 @@ def runs(lab: Lab) -> list[tuple[str, str]]:
     return [(host, guest.incarnation) for host, guest in guests if guest.life is Life.ALIVE]
 
 
+def hold_acceptance(lab: Lab, monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
+    """For so long no node gets to write that the store was accepted: nothing in it says that it is old."""
+    step, until = Inventories.step, lab.world.now + seconds
+
+    async def late(self: Inventories) -> None:
+        await asyncio.sleep(max(0.0, until - lab.world.now))
+        await step(self)
+
+    monkeypatch.setattr(Inventories, "step", late)
+
+
 @pytest.mark.parametrize("where", ["source", "target", "third"])
 @pytest.mark.parametrize("phase", ["Pending", "Open", "Running", "Resolving"])
 def test_the_guest_goes_on_wherever_it_is_by_now(lab: Lab, phase: str, where: str) -> None:
@@ -96,20 +107,28 @@ def test_an_old_order_to_end_the_targets_copy_does_not_hit_the_guest(lab: Lab) -
 def test_no_copy_is_ended_while_the_acceptance_is_on_its_way_to_the_store(
     lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Until then nothing in the store says that its orders are old."""
     lab.cluster.wire.breaks["web"] = Stage.CONFIRM
     backup = saved(lab, lambda record: record.ends == (lab.target,))
     move(lab, lab.target)
-    before, step, until = runs(lab), Inventories.step, lab.world.now + 15.0
-
-    async def late(self: Inventories) -> None:
-        await asyncio.sleep(max(0.0, until - lab.world.now))
-        await step(self)
-
-    monkeypatch.setattr(Inventories, "step", late)
+    before = runs(lab)
+    hold_acceptance(lab, monkeypatch, 15.0)
     put_back(lab.cluster, backup, audits=lab.invariants)
     lab.until_counting()
     assert (runs(lab), lab.record().outdated) == (before, True)
+
+
+def test_no_old_request_is_begun_while_the_acceptance_is_on_its_way_to_the_store(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    backup = saved(lab, in_phase(MigrationPhase.PENDING))
+    move(lab, lab.source)
+    before = runs(lab)
+    hold_acceptance(lab, monkeypatch, 90.0)
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    assert (lab.record().phase, lab.claim().migration) == (MigrationPhase.PENDING, None)
+    assert lab.until_ended().phase is MigrationPhase.FAILED
+    lab.until_counting()
+    assert runs(lab) == before
 
 
 def test_what_a_host_said_in_the_older_store_is_not_taken_for_what_it_has(lab: Lab) -> None:
