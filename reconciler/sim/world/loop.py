@@ -362,8 +362,11 @@ def _nothing() -> None:
 def nobody_running() -> Generator[None]:
     """No loop counts as running: the world is run from inside a test that may itself be a coroutine."""
     before = events._get_running_loop()
-    events._set_running_loop(None)
-    try:
+    with contextlib.ExitStack() as back:
+        # From Python 3.14 on a thread has one running task, whatever its loop.
+        if before is not None and (task := asyncio.current_task(before)) is not None:
+            asyncio._leave_task(before, task)
+            back.callback(asyncio._enter_task, before, task)
+        back.callback(events._set_running_loop, before)
+        events._set_running_loop(None)
         yield
-    finally:
-        events._set_running_loop(before)

@@ -206,11 +206,11 @@ def test_an_invariant_is_looked_at_after_every_event() -> None:
 
 
 async def test_a_world_can_be_run_from_inside_a_coroutine() -> None:
-    loop = asyncio.get_running_loop()
+    loop, task = asyncio.get_running_loop(), asyncio.current_task()
     with World(seed=1) as world:
         world.add("a", idle).power_on()
         world.run_for(5)
-    assert asyncio.get_running_loop() is loop
+    assert (asyncio.get_running_loop(), asyncio.current_task()) == (loop, task)
     await asyncio.sleep(0)
 
 
