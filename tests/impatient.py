@@ -28,6 +28,10 @@ class Impatient(asyncio.SelectorEventLoop):
         self._now += LOOK
         return self._now
 
+    async def shutdown_default_executor(self, timeout=None):
+        """Without the deadline that Python has from 3.12 on: the clock would jump there at once."""
+        await super().shutdown_default_executor()
+
     def run_in_executor(self, executor, func, *args):
         work = super().run_in_executor(executor, func, *args)
         self._working.add(work)

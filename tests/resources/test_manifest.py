@@ -212,9 +212,10 @@ def test_a_file_of_10_mib_says_what_a_manifest_may_be() -> None:
     assert parse(data).documents == ()
 
 
-def test_100_000_nested_brackets_are_one_problem() -> None:
+def test_too_many_nested_brackets_are_one_problem() -> None:
     for path in ("web.yaml", "web.json"):
-        (message,) = messages("[" * 100_000, path)
+        assert len(messages("[" * 100_000, path)) == 1
+        (message,) = messages("[" * 900, path)
         assert message == f"{path}:1:65: lists and maps are nested more than 64 deep here"
 
 
