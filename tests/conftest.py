@@ -36,6 +36,15 @@ counter = _fixtures.counter
 private_ceph = _fixtures.private_ceph
 
 
+@pytest.fixture
+def without_ceph(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The processes that the test starts cannot load Ceph's bindings."""
+    place = tmp_path_factory.mktemp("without-ceph")
+    for name in ("rados", "rbd"):
+        (place / f"{name}.py").write_text(f"raise ImportError('lib{name}.so is not there')\n")
+    monkeypatch.setenv("PYTHONPATH", str(place), prepend=":")
+
+
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "linux: the guests of `node` and `vm` do more than count")
     if _fixtures.cluster.runs.begin():

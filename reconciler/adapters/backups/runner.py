@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -27,6 +28,7 @@ from reconciler.resources.backups import (
 from reconciler.resources.codec import decode, encode
 from reconciler.resources.errors import BackupError, TargetUnavailable
 
+log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 LIST_SECONDS = 30.0
@@ -107,6 +109,7 @@ async def _work(module: str, job: object, hear: Callable[[Mapping[str, Any]], ob
     if "error" in said:
         raise getattr(errors, said["kind"], BackupError)(said["error"], cure=said["cure"])
     if done.status:
+        log.error("backups: %s ended with status %d:\n%s", module, done.status, done.errors.rstrip())
         last = (done.errors.strip().splitlines() or ["it said nothing"])[-1]
         raise BackupError(f"its process ended with status {done.status}: {last}", cure="vcld's log has more")
     return said

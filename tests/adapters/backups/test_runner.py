@@ -29,6 +29,7 @@ pytestmark = pytest.mark.slow
 MIB = 1 << 20
 
 
+@pytest.mark.usefixtures("without_ceph")
 class TestProcessRunner(BackupRunnerContract):
     @pytest.fixture
     def runner(self, tmp_path: Path) -> ProcessRunner:
@@ -51,6 +52,13 @@ class TestProcessRunner(BackupRunnerContract):
 
     def disk(self) -> str:
         return str(self.image)
+
+    async def test_what_a_process_says_as_it_crashes_is_in_the_log(
+        self, runner: ProcessRunner, caplog: pytest.LogCaptureFixture
+    ) -> None:
+        with pytest.raises(BackupError, match=r"ValueError.*vcld's log has more"):
+            await runner.back_up(replace(self.job(1), taken="never"), quietly)
+        assert "Traceback" in caplog.text
 
     async def test_a_qcow2_image_comes_back_as_a_raw_file_and_as_a_qcow2_one(
         self, runner: ProcessRunner, tmp_path: Path

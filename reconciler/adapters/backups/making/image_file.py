@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from reconciler.adapters.backups.making.raw_file import RawFileSource
-from reconciler.adapters.disks.rbd.nbd import NbdReader
+from reconciler.adapters.disks.nbd import NbdReader
 from reconciler.planning.backups.changes import Change
 from reconciler.ports.backups import BackupSource
 from reconciler.resources.errors import ImageInvalid

@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from reconciler.adapters.disks.files import Source
+from reconciler.adapters.disks.nbd import NbdReader
 from reconciler.adapters.disks.qemu_img import QemuImg
 from reconciler.adapters.disks.rbd.copying import Extent
 from reconciler.adapters.disks.rbd.images import open_at
-from reconciler.adapters.disks.rbd.nbd import NbdReader
 from reconciler.adapters.host.subprocesses import run
 from reconciler.resources.errors import DiskError, ImageInvalid
 

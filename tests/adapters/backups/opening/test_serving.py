@@ -13,7 +13,7 @@ from reconciler.adapters.backups.making import lists
 from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.opening.serving import BackedDisk, serving
 from reconciler.adapters.backups.vcl_restore import Backup, Plain
-from reconciler.adapters.disks.rbd.nbd import NbdReader
+from reconciler.adapters.disks.nbd import NbdReader
 from reconciler.resources.errors import ImageInvalid
 from reconciler.sim.backups import SimDisk, SimTarget
 from reconciler.testing.backups import ALONE, subject
