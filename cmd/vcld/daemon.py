@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import Any
 
+from reconciler.adapters.ceph.bindings import require_rados
 from reconciler.adapters.fencing.watchdog import WatchdogFacts
 from reconciler.adapters.host.event_loop import first_of
 from reconciler.adapters.host.instance_lock import InstanceLock
@@ -148,6 +149,7 @@ class Daemon:
             alone = await open_store(self._config)
             async with _closed_on_error(alone):
                 return await patiently(lambda: self._begin(alone), "beginning a session")
+        require_rados()
         why = ""
 
         async def attempt() -> _Entered:

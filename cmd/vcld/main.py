@@ -27,7 +27,8 @@ from vcld.storeless.power_alone import shut_down_here
 
 log = logging.getLogger(__name__)
 
-app = typer.Typer(add_completion=False, rich_markup_mode=None)
+# typer 0.20 prints local variables in its tracebacks, and those may hold secrets.
+app = typer.Typer(add_completion=False, rich_markup_mode=None, pretty_exceptions_enable=False)
 
 
 @app.command()

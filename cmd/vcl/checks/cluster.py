@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from reconciler.adapters.ceph.bindings import require_rados
 from reconciler.resources.errors import VclError
 from vcl.checks import ceph, mesh, migration
 from vcl.checks.machine import Daemon, Finding, Level, Machine
-from vcl.host import here
 from vcl.host.node_config import NodeConfig, read_config
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ def cluster(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     if config.in_ceph:
         pools = ceph.image_pools(vcld)
         try:
-            here.require_rados()
+            require_rados()
             diagnosis = machine.ceph(ceph.place_of(config), pools)
         except VclError as error:
             yield Finding(check="ceph", level=Level.FAIL, message=error.message, cure=error.cure)

@@ -7,13 +7,13 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from reconciler.adapters.ceph.bindings import require_rados
 from reconciler.resources.codec import decode
 from reconciler.resources.errors import VclError
 from reconciler.resources.infrastructure import RbdPool
 from vcl.checks.ceph import TEN_YEARS, YEAR, place_of
 from vcl.checks.cluster import usable_config
 from vcl.checks.machine import Daemon, Finding, Level, Machine
-from vcl.host import here
 from vcl.host.node_config import NodeConfig
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def guests_user(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     config = usable_config(machine) or NodeConfig(path=machine.path(machine.config), said={})
     for pools in _by_user(vcld):
         try:
-            here.require_rados(images=True)
+            require_rados(images=True)
             diagnosis = machine.guests(pools, place_of(config))
         except VclError as error:
             yield Finding(check=CHECK, level=Level.FAIL, message=error.message, cure=error.cure)

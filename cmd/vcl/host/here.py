@@ -7,8 +7,6 @@ import ipaddress
 import shutil
 import socket
 
-from reconciler.resources.errors import InvalidInput
-
 DIAL_SECONDS = 2.0
 REFUSED = "refused"
 
@@ -56,20 +54,6 @@ def dial_problem(address: str, port: int) -> str:
     except OSError as error:
         return error.strerror or "no answer"
     return ""
-
-
-def require_rados(*, images: bool = False) -> None:
-    """Raises InvalidInput when Python cannot talk to Ceph; with `images`, to RBD."""
-    from importlib.util import find_spec
-
-    for binding in ("rados", "rbd") if images else ("rados",):
-        if find_spec(binding) is not None:
-            continue
-        raise InvalidInput(
-            f"Python's binding for Ceph, {binding}, is not installed or not visible",
-            cure=f"install python3-{binding} (Debian; elsewhere it comes with ceph), and make vcl's "
-            "environment with `/usr/bin/python3 -m venv --system-site-packages`",
-        )
 
 
 def has(program: str) -> bool:

@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from reconciler.adapters.ceph.bindings import require_rados
 from reconciler.resources.errors import InvalidInput
 from vcl.host import here
 from vcl.host.init_plan import SQLITE, InitPlan
@@ -34,7 +35,7 @@ def found_cluster(plan: InitPlan, hand: Hand) -> None:
         _write_config(plan, said, hand)
         print(f"\nNext: start vcld, and see how it does.\n\n  {here.START}\n  vcl doctor")
         return
-    here.require_rados()
+    require_rados()
     from vcl.host import init_ceph
 
     init_ceph.prepare(plan.ceph, hand)

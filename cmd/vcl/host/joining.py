@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from reconciler.adapters.ceph.bindings import require_rados
 from reconciler.resources.errors import HostFenced, InvalidInput
 from vcl.host import here
 from vcl.host.join_bundle import CA, CERTIFICATE, KEY, MESH_FILES, Bundle
@@ -19,7 +20,7 @@ from vcl.host.node_files import OPEN_MODE, SECRET_MODE, Hand, NodeFiles, differs
 def join(bundle: Bundle, files: NodeFiles, hand: Hand, *, called: str) -> None:
     """Make this host, called `called`, the bundle's node. Raises VclError, OSError."""
     _require_this_host(bundle, called)
-    here.require_rados()
+    require_rados()
     _check_certificate(bundle)
     configured = _config_fits(bundle, files)
     _require_room(bundle, files, hand, configured)

@@ -9,6 +9,7 @@ import socket
 import sqlite3
 import sys
 import uuid
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from urllib.error import URLError
@@ -289,8 +290,8 @@ def test_a_damaged_store_is_refused_in_words(node) -> None:
     node.process = None
     assert "error: " in node.log()
     assert "Traceback" not in node.log()
-    with pytest.raises(sqlite3.DatabaseError):
-        sqlite3.connect(store).execute("select 1 from sqlite_master")
+    with closing(sqlite3.connect(store)) as connection, pytest.raises(sqlite3.DatabaseError):
+        connection.execute("select 1 from sqlite_master")
 
 
 def test_the_metrics_tell_of_the_cluster(node) -> None:
@@ -339,6 +340,37 @@ def test_while_its_store_cannot_be_reached_the_daemon_says_so_and_ends_when_told
     assert "guests run on meanwhile" in answer.stderr
     assert node.end() == 0
     assert not node.socket.exists()
+
+
+@pytest.mark.usefixtures("without_ceph")
+def test_a_store_in_ceph_without_its_binding_is_told_with_the_cure(node) -> None:
+    node.settings = {"store": {"type": "rados"}}
+    node.start(wait=False)
+    assert node.process.wait(30) == 1
+    node.process = None
+    assert "rados, cannot be loaded: librados.so is not there; install python3-rados" in node.log()
+    assert "Traceback" not in node.log()
+
+
+@pytest.mark.usefixtures("without_ceph")
+def test_a_host_that_has_lost_the_binding_can_still_end_its_guests(node) -> None:
+    node.start()
+    node.save("web")
+    node.until(lambda: node.phase("web") == "Running")
+    node.end()
+    node.settings = {"store": {"type": "rados"}}
+    node.start("--shut-down", "20", wait=False)
+    assert node.process.wait(60) == 0, node.log()
+    node.process = None
+    assert node.guests() == []
+
+
+def test_a_crash_leaves_pythons_own_traceback_which_shows_no_variables(node) -> None:
+    node.program = [sys.executable, "-c", "import vcld.main as m; m.Daemon = None; m.main()"]
+    node.start(wait=False)
+    assert node.process.wait(30) == 1
+    node.process = None
+    assert "Traceback (most recent call last):\n  File " in node.log()
 
 
 def test_libraries_are_not_taken_apart_under_their_threads_at_the_end(node) -> None:
