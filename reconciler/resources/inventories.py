@@ -43,7 +43,8 @@ class Departed:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Inventory:
     """inventory/NODE. `revision`: of the store, as the node knew it before it looked at its hypervisors: it
-    answers every question that was written before. 0: it has not looked yet.
+    answers every question that was written before. 0: it has not looked yet. `left`: the strays that it has
+    lost to another host, or may have, and that no node has shown since.
     """
 
     machine: str
@@ -51,12 +52,13 @@ class Inventory:
     revision: int = 0
     strays: tuple[Stray, ...] = ()
     departed: tuple[Departed, ...] = ()
+    left: tuple[Departed, ...] = ()
     at: str = ""
 
     @property
     def names(self) -> frozenset[str]:
         """The VMs that it is about."""
-        return frozenset({stray.name for stray in self.strays} | {each.name for each in self.departed})
+        return frozenset(each.name for said in (self.strays, self.departed, self.left) for each in said)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,13 +15,13 @@ from dataclasses import replace
 from reconciler.loops.disks.identities import files_of_pools
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.host.context import NodeContext
-from reconciler.loops.store.whereabouts import known_vms, outdated
+from reconciler.loops.store.whereabouts import Whereabouts, known_vms, of_older_store, outdated
 from reconciler.loops.store.writer import conflicts
-from reconciler.planning.guests.whereabouts import asks
+from reconciler.planning.guests.whereabouts import asks, is_given_up
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.ports.controller import Adopter, Controller
 from reconciler.resources import keys
-from reconciler.resources.domains import DomainPhase, ExitReason, Observed, PauseReason
+from reconciler.resources.domains import DomainPhase, ExitReason, Gone, Observed, PauseReason
 from reconciler.resources.errors import ControllerUnavailable, DiskError, NotFound, StoreError
 from reconciler.resources.inventories import LEARNT, Departed, Inventory, Learning, Stray
 from reconciler.resources.kinds import Kind
@@ -43,6 +43,7 @@ class Inventories:
         self._context = context
         self._changed = asyncio.Event()
         self._doubt = context.past.doubt
+        self._others = Whereabouts(context.views, context.node)
 
     @property
     def opening(self) -> str:
@@ -82,11 +83,12 @@ class Inventories:
                 self._changed.set()
 
     def _note(self, changed: frozenset[str]) -> None:
-        named = self._said().names
+        said = self._said()
+        named = said.names
         for key in changed:
             name = key.removeprefix(keys.CLAIMS)
             asked = key.startswith(keys.CLAIMS) and (name in named or asks(self._context.views.claim(name)))
-            if asked or key == LEARNT:
+            if asked or key == LEARNT or (said.left and key.startswith((keys.INVENTORIES, keys.INTENTS))):
                 self._changed.set()
                 return
 
@@ -107,7 +109,9 @@ class Inventories:
             )  # or a hypervisor that hangs would make it look like an old release
         await self._begin()
         revision, before = context.views.cache.revision, self._said()
-        after = self._mine(strays=await self._strays(before), departed=self._departed(before))
+        strays = await self._strays(before)
+        left = await self._left(before, strays)
+        after = self._mine(strays=strays, departed=self._departed(before), left=left)
         same = replace(before, at="", revision=0) == after
         if not same or self._is_asked(before):
             await record_layers(context)
@@ -209,6 +213,40 @@ class Inventories:
             runs=domain.phase is DomainPhase.RUNNING,
             paused=domain.pause_reason in (PauseReason.USER, PauseReason.IO_ERROR),
         )
+
+    async def _left(self, before: Inventory, strays: tuple[Stray, ...]) -> tuple[Departed, ...]:
+        """The strays that have gone to another host, or may have, until they are found or given up. What
+        another node lists counts only after this one has written that it has lost it: or two nodes, between
+        which it has moved, could each rely on the other's old word. Raises ControllerUnavailable."""
+        views, here = self._context.views, {(stray.name, stray.uid) for stray in strays}
+        found = [it for it in before.left if (it.name, it.uid) not in here and not self._is_listed(it)]
+        for stray in before.strays:
+            if (stray.name, stray.uid) not in here and await self._may_go_on(stray, before):
+                word = views.intent(stray.name).reset_failures or ""
+                found.append(Departed(name=stray.name, uid=stray.uid, word=word))
+        return tuple(guest for guest in found if not self._is_settled(guest))
+
+    async def _may_go_on(self, stray: Stray, before: Inventory) -> bool:
+        """An end without a reason counts under this daemon's eyes only: a host's own end leaves none."""
+        context = self._context
+        seen = [
+            await controller.lifecycle.observe(stray.name, uid=stray.uid, timeout=context.deadlines.observe)
+            for controller in context.controllers.values()
+        ]
+        ends = {each.exit if isinstance(each, Gone) else None for each in seen}
+        vanished = ends == {ExitReason.UNKNOWN} and before.session == context.session
+        return ExitReason.MIGRATED in ends or vanished
+
+    def _is_listed(self, guest: Departed) -> bool:
+        return any(stray.uid == guest.uid for stray in self._others.nodes().strays(guest.name).values())
+
+    def _is_settled(self, guest: Departed) -> bool:
+        """Whether a node has claimed it in this store's own time, or a person has given it up."""
+        views, name = self._context.views, guest.name
+        claim = views.claim(name)
+        owned = claim is not None and bool(claim.node) and claim.uid == guest.uid
+        taken = owned and not of_older_store(views, keys.claim(name))
+        return taken or is_given_up(guest, views.intent(name).reset_failures or "")
 
     def _departed(self, before: Inventory) -> tuple[Departed, ...]:
         """The VMs that a migration took away from the cluster's records, each with the last word of a person

@@ -15,7 +15,7 @@ from reconciler.planning.membership.liveness import majority
 from reconciler.resources.devices import images_in
 from reconciler.resources.domains import ExitReason
 from reconciler.resources.images import RbdIdentity, RbdName
-from reconciler.resources.inventories import Inventory, Learning, Stray
+from reconciler.resources.inventories import Departed, Inventory, Learning, Stray
 from reconciler.resources.records import Binding, Claim
 
 MAY_GO_ON = frozenset({ExitReason.MIGRATED, ExitReason.VANISHED})
@@ -231,6 +231,8 @@ def elsewhere(vm: Missed, nodes: Nodes, me: str) -> str:
         if stray.uid != vm.uid and vm.claim is not None:
             return _earlier(stray, node)
         return f"it runs on node {node}, as that node says, and is taken over there"
+    if not vm.here and (why := _left(vm, nodes, me)):
+        return why
     claim = vm.claim
     if vm.here or claim is None or claim.node or claim.uid != vm.uid:
         return ""
@@ -241,6 +243,26 @@ def elsewhere(vm: Missed, nodes: Nodes, me: str) -> str:
         if quiet:
             return f"it ended without a reason, and may have moved: asking node {', '.join(quiet)}"
     return ""
+
+
+def _left(vm: Missed, nodes: Nodes, me: str) -> str:
+    """Of a guest of its name that ran without a record, so that no claim tells how it ended."""
+    if me in nodes.strays(vm.name):
+        return f"a guest of its name was on node {me} just now: looking at what has become of it"
+    for node in sorted(nodes.members & nodes.inventories.keys()):
+        for guest in nodes.inventories[node].left:
+            if guest.name == vm.name and not is_given_up(guest, vm.word):
+                return (
+                    f"a guest of its name ({guest.uid}) that ran without a record has left node {node}, and "
+                    "may go on on another host. It is found once a node says that it has it; when it surely "
+                    f"runs nowhere, say so with `vcl retry {vm.name}`"
+                )
+    return ""
+
+
+def is_given_up(guest: Departed, word: str) -> bool:
+    """Whether a person has asked for a start since it left. The word goes with its VM: that is none."""
+    return word not in ("", guest.word)
 
 
 def _can_answer(nodes: Nodes) -> frozenset[str]:

@@ -122,6 +122,17 @@ def test_a_migrated_run_is_started_again_only_on_a_later_word_of_a_person() -> N
     assert elsewhere(replace(vm, word="b"), everywhere, "r1") == ""
 
 
+def test_a_guest_that_has_left_without_a_record_holds_up_the_vm_of_its_name_until_a_later_word() -> None:
+    vm, lost = Missed(name="web", uid="u1", word="a"), (Departed(name="web", uid="u0", word="a"),)
+    known = nodes(r1=said(20), r2=replace(said(20), left=lost))
+    assert "(u0) that ran without a record has left node r2" in elsewhere(vm, known, "r1")
+    assert "has left node r2" in elsewhere(replace(vm, word=""), known, "r1"), "deleted, and made again"
+    assert elsewhere(replace(vm, word="b"), known, "r1") == ""
+    assert elsewhere(replace(vm, here=True), known, "r1") == ""
+    assert elsewhere(replace(vm, name="db"), known, "r1") == ""
+    assert elsewhere(vm, replace(known, members=MEMBERS - {"r2"}), "r1") == ""
+
+
 @pytest.mark.parametrize(
     ("images", "revision", "by", "waits"),
     [
