@@ -33,11 +33,17 @@ class Stray:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Departed:
     """A VM whose run a migration took away that vcl did not make. `word`: the last request to start or retry
-    it that a person had made by then: a later one means that it is to start here all the same."""
+    it that a person had made by then: a later one means that it is to start here all the same.
+
+    Of a stray also its `images`, and `revision`: one at which it had left, so that all nodes are asked to
+    look from then on; 0 until that is known.
+    """
 
     name: str
     uid: str
     word: str = ""
+    images: tuple[str, ...] = ()
+    revision: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

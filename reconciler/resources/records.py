@@ -263,6 +263,7 @@ class Claim:
     `start`, `restart`, `reset`, `resume`: the ids of the requests that this run already honours. `paused`:
     vcl suspended it.
     `exit`: how the last run ended (an ExitReason), on an emptied claim; `purged`: its images are trashed.
+    `former_disks`: the `disks` of a run that may go on on another host.
     `controller`: who has, or is to have, the domain, whatever the spec says by now.
     `migration`: it is the claim of two nodes while one is under way. `plugging`: a disk comes or goes.
     `cut_short`: a shutdown of the cluster has told this run to end: that is no end of the guest's own.
@@ -281,6 +282,7 @@ class Claim:
     disks: tuple[str, ...] = ()
     clients: tuple[str, ...] = ()
     former_clients: tuple[str, ...] = ()
+    former_disks: tuple[str, ...] = ()
     generation: int = 0
     start: str | None = None
     restart: str | None = None

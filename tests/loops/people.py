@@ -5,7 +5,7 @@ from __future__ import annotations
 from reconciler.loops.manifests.apply import Manifests
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Claim, Event, load
+from reconciler.resources.records import Binding, Claim, Event, load
 from reconciler.resources.status import VmNodeStatus
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.scenarios.invariants import Invariants
@@ -119,6 +119,10 @@ class People:
         claim = self.stored(keys.claim(name))
         assert claim is not None
         return load(Claim, claim).node
+
+    def bound(self, name: str) -> str:
+        """The node on which it is to run."""
+        return load(Binding, self.stored(keys.binding(name))).node
 
     def power_cut(self, name: str) -> None:
         """Its host loses its guests."""

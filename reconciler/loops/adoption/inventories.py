@@ -83,14 +83,19 @@ class Inventories:
                 self._changed.set()
 
     def _note(self, changed: frozenset[str]) -> None:
-        said = self._said()
-        named = said.names
+        named = self._said().names
         for key in changed:
             name = key.removeprefix(keys.CLAIMS)
             asked = key.startswith(keys.CLAIMS) and (name in named or asks(self._context.views.claim(name)))
-            if asked or key == LEARNT or (said.left and key.startswith((keys.INVENTORIES, keys.INTENTS))):
+            sought = key.startswith((keys.INVENTORIES, keys.INTENTS)) and self._sought()
+            if asked or sought or key == LEARNT:
                 self._changed.set()
                 return
+
+    def _sought(self) -> list[Departed]:
+        """The strays that any node has lost."""
+        said = self._context.views.records(keys.INVENTORIES, Inventory).values()
+        return [guest for inventory in said for guest in inventory.left]
 
     def _said(self) -> Inventory:
         context = self._context
@@ -110,7 +115,7 @@ class Inventories:
         await self._begin()
         revision, before = context.views.cache.revision, self._said()
         strays = await self._strays(before)
-        left = await self._left(before, strays)
+        left = await self._left(before, strays, revision)
         after = self._mine(strays=strays, departed=self._departed(before), left=left)
         same = replace(before, at="", revision=0) == after
         if not same or self._is_asked(before):
@@ -159,6 +164,8 @@ class Inventories:
         views = self._context.views
         learning = views.record(LEARNT, Learning)
         if before.revision <= (learning.since if learning is not None else 0):
+            return True
+        if any(guest.revision > before.revision for guest in self._sought()):
             return True
         names = (item.key.removeprefix(keys.CLAIMS) for item in views.cache.prefix(keys.CLAIMS))
         return any(
@@ -214,16 +221,22 @@ class Inventories:
             paused=domain.pause_reason in (PauseReason.USER, PauseReason.IO_ERROR),
         )
 
-    async def _left(self, before: Inventory, strays: tuple[Stray, ...]) -> tuple[Departed, ...]:
+    async def _left(
+        self, before: Inventory, strays: tuple[Stray, ...], revision: int
+    ) -> tuple[Departed, ...]:
         """The strays that have gone to another host, or may have, until they are found or given up. What
         another node lists counts only after this one has written that it has lost it: or two nodes, between
         which it has moved, could each rely on the other's old word. Raises ControllerUnavailable."""
         views, here = self._context.views, {(stray.name, stray.uid) for stray in strays}
-        found = [it for it in before.left if (it.name, it.uid) not in here and not self._is_listed(it)]
+        found = [
+            replace(guest, revision=guest.revision or revision)
+            for guest in before.left
+            if (guest.name, guest.uid) not in here and not self._is_listed(guest)
+        ]
         for stray in before.strays:
             if (stray.name, stray.uid) not in here and await self._may_go_on(stray, before):
                 word = views.intent(stray.name).reset_failures or ""
-                found.append(Departed(name=stray.name, uid=stray.uid, word=word))
+                found.append(Departed(name=stray.name, uid=stray.uid, word=word, images=stray.images))
         return tuple(guest for guest in found if not self._is_settled(guest))
 
     async def _may_go_on(self, stray: Stray, before: Inventory) -> bool:

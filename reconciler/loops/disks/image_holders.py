@@ -8,12 +8,12 @@ from reconciler.loops.disks.identities import files_of_pools, identity_of
 from reconciler.loops.disks.past import look
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.purging import clones_of
-from reconciler.planning.guests.whereabouts import TO_HEAR, unheard
+from reconciler.planning.guests.whereabouts import TO_HEAR, Nodes, awaited, is_file, unheard
 from reconciler.resources import keys
 from reconciler.resources.errors import HasClones, ImageInUse
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import BaseRecord, DiskPlace
-from reconciler.resources.records import DiskClaim, load
+from reconciler.resources.records import Claim, DiskClaim, load
 
 
 async def holders_of(context: NodeContext, lost: tuple[str, ...]) -> str:
@@ -48,7 +48,7 @@ async def refuse_written(context: NodeContext, identities: Collection[str], vm: 
     these images. Ceph shows who does; of files only the guest's node can say it, until it holds them."""
     if context.whereabouts is None or not identities:
         return
-    nodes = context.whereabouts.nodes()
+    nodes = context.whereabouts.nodes_now()  # once for both looks: a guest may be found between them
     for node in sorted(nodes.inventories.keys() & nodes.members - nodes.down):
         for stray in nodes.inventories[node].strays:
             if stray.name != vm and await _files(context, stray.images, node) & {*identities}:
@@ -56,6 +56,28 @@ async def refuse_written(context: NodeContext, identities: Collection[str], vm: 
                     f"VM {stray.name} writes to it on node {node}, as that node says, without a record",
                     cure=f"it is taken over soon; else end it there: `virsh shutdown {stray.name}`",
                 )
+    if files := set(filter(is_file, identities)):
+        await _refuse_moved(context, nodes, files, vm)
+
+
+async def _refuse_moved(context: NodeContext, nodes: Nodes, files: set[str], vm: str) -> None:
+    """The same for a guest that a person has moved, until every node has looked whether it has it."""
+    views = context.views
+    moved = [
+        (name, awaited(nodes, views.cache.revision_of(keys.claim(name)), claim.exit))
+        for name, claim in views.records(keys.CLAIMS, Claim).items()
+        if files.intersection(claim.former_disks)
+    ]
+    for node in sorted(nodes.inventories.keys() & nodes.members):
+        for guest in nodes.inventories[node].left:
+            if await _files(context, guest.images, node) & files:
+                moved.append((guest.name, awaited(nodes, guest.revision)))
+    for name, silent in moved:
+        if silent and name != vm:
+            raise ImageInUse(
+                f"VM {name} has left its host, and may write to it on {', '.join(silent)}, not heard since",
+                cure=TO_HEAR,
+            )
 
 
 async def refuse_unheard(context: NodeContext, vm: str, disk: str, pool: str, image: str) -> None:

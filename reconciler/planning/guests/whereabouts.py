@@ -239,7 +239,7 @@ def elsewhere(vm: Missed, nodes: Nodes, me: str) -> str:
     if claim.exit == ExitReason.MIGRATED and not _asked_since(vm, nodes):
         return _migrated(vm, nodes)
     if claim.exit == ExitReason.VANISHED:
-        quiet = sorted(_can_answer(nodes) - answered(nodes, vm.revision - 1) - {me})
+        quiet = [node for node in awaited(nodes, vm.revision, claim.exit) if node != me]
         if quiet:
             return f"it ended without a reason, and may have moved: asking node {', '.join(quiet)}"
     return ""
@@ -265,9 +265,11 @@ def is_given_up(guest: Departed, word: str) -> bool:
     return word not in ("", guest.word)
 
 
-def _can_answer(nodes: Nodes) -> frozenset[str]:
-    """Who is heard, and of a release that says what runs on it."""
-    return nodes.heard & nodes.members & nodes.inventories.keys()
+def awaited(nodes: Nodes, revision: int, exit: str | None = ExitReason.MIGRATED) -> list[str]:
+    """Who may have a guest that had left its host at that revision (0: just now), and has not looked since.
+    After an end without a reason only who is heard, and of a release that says what runs on it."""
+    asked = nodes.members if exit == ExitReason.MIGRATED else nodes.heard & nodes.inventories.keys()
+    return sorted(asked & nodes.members - (answered(nodes, revision - 1) if revision else frozenset()))
 
 
 def _asked_since(vm: Missed, nodes: Nodes) -> bool:
@@ -281,7 +283,7 @@ def _asked_since(vm: Missed, nodes: Nodes) -> bool:
 
 
 def _migrated(vm: Missed, nodes: Nodes) -> str:
-    silent = sorted(nodes.members - answered(nodes, vm.revision - 1))
+    silent = awaited(nodes, vm.revision)
     where = "no node of the cluster has it, so it runs on a host outside"
     if silent:
         where = f"it may run on {', '.join(silent)}, not heard since, or on a host outside of the cluster"

@@ -99,6 +99,32 @@ def test_an_image_is_not_purged_under_a_guest_without_a_record(people: People) -
     people.says("web", "VM later writes to it on node")
 
 
+@pytest.mark.parametrize("recorded", [False, True], ids=["without a record", "with one"])
+@pytest.mark.parametrize("to", ["a node", "a host outside"])
+def test_the_file_of_a_guest_that_a_person_has_moved_is_not_free_before_all_nodes_have_looked(
+    people: People, recorded: bool, to: str
+) -> None:
+    if recorded:
+        people.save("later", vm("later", WEBS))
+        people.runs("later", FILE)
+    else:
+        written_without_a_record(people)
+    people.save("web", vm("web", ROOT), wait=10.0)
+    (guest,) = (
+        it for host in people.cluster.hosts for it in people.cluster.guests(host) if it.name == "later"
+    )
+    silent = min({"r1", "r2", "r3"} - {guest.node, people.bound("web")})
+    people.world.node(silent).stop()
+    people.world.run_for(10.0)
+    by_hand.migrate(people.cluster, "later", silent if to == "a node" else "")
+    people.world.run_for(120.0)
+    assert people.disks("web") == ()
+    people.says("web", f"may write to it on {silent}, not heard since")
+    people.world.node(silent).start()
+    people.world.run_for(120.0)
+    assert people.disks("web") == (() if to == "a node" else (FILE,))
+
+
 def test_an_image_is_not_rolled_back_under_a_guest_without_a_record(people: People) -> None:
     ask_where_it_is(people.cluster, "r1", "web", "create", lambda at: at.snapshots.take("web", "s"))
     people.world.run_for(10.0)

@@ -133,6 +133,11 @@ def test_a_guest_that_has_left_without_a_record_holds_up_the_vm_of_its_name_unti
     assert elsewhere(vm, replace(known, members=MEMBERS - {"r2"}), "r1") == ""
 
 
+def test_a_node_starts_no_vm_while_its_own_inventory_still_has_a_guest_of_the_name() -> None:
+    known = nodes(r1=said(20, stray("u0")))
+    assert "was on node r1 just now" in elsewhere(Missed(name="web", uid="u1"), known, "r1")
+
+
 @pytest.mark.parametrize(
     ("images", "revision", "by", "waits"),
     [

@@ -262,6 +262,7 @@ class Actions:
         emptied = Claim(
             uid=claim.uid,
             former_clients=tuple(sorted(lingering)),
+            former_disks=claim.disks if exit in MAY_GO_ON else (),
             generation=claim.generation,
             start=claim.start if over else None,
             restart=claim.restart,
