@@ -16,6 +16,7 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.manifest import MAX_PROBLEMS, ParsedFile, parse_manifest
 from reconciler.resources.problems import Finding, render, summary
 from reconciler.resources.validation import MAX_FINDINGS
+from tests.resources.libyaml import LOOKS_AHEAD
 
 BAD = Path(__file__).parent.parent / "fixtures" / "bad_manifests"
 VM = "apiVersion: vcl/v1\nkind: VirtualMachine\nmetadata: {name: %s}\nspec: {cpu: {cores: 1}, memory: 1Gi}\n"
@@ -215,7 +216,7 @@ def test_a_file_of_10_mib_says_what_a_manifest_may_be() -> None:
 def test_too_many_nested_brackets_are_one_problem() -> None:
     for path in ("web.yaml", "web.json"):
         assert len(messages("[" * 100_000, path)) == 1
-        (message,) = messages("[" * 900, path)
+        (message,) = messages("[" * (900 if LOOKS_AHEAD else 100_000), path)
         assert message == f"{path}:1:65: lists and maps are nested more than 64 deep here"
 
 

@@ -9,6 +9,7 @@ import yaml
 
 from reconciler.resources.yamlreader import PARSER, read_yaml
 from reconciler.resources.yamltree import MAX_DEPTH, MAX_NODES, Node, RawDocument
+from tests.resources.libyaml import LOOKS_AHEAD
 
 PARSERS = [pytest.param(PARSER, id="default"), pytest.param(yaml.SafeLoader, id="pure python")]
 
@@ -146,10 +147,10 @@ def test_syntax_errors_say_what_to_do(parser: Any, text: str, message: str) -> N
 @pytest.mark.parametrize("text", ["[" * 100_000, "{a: " * 100_000, "- " * 100_000, "? " * 100_000])
 def test_100_000_nested_brackets_neither_crash_nor_hang(text: str) -> None:
     met = only(text).problems[-1]
-    assert met.at.message in (
-        f"lists and maps are nested more than {MAX_DEPTH} deep here",
-        "not valid YAML: exceeded maximum nesting depth",  # libyaml 0.2.6 looks ahead, and gives up at 1,000
-    )
+    if LOOKS_AHEAD and text.startswith("["):
+        assert met.at.message == "not valid YAML: exceeded maximum nesting depth"
+    else:
+        assert met.at.message == f"lists and maps are nested more than {MAX_DEPTH} deep here"
     assert met.at.line == 1
 
 
