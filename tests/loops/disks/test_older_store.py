@@ -23,6 +23,7 @@ WEBS = "{name: root, pool: files, image: web.root}"
 DB = "/files/db.root.raw"
 DATA = "/files/db.data.raw"
 SPEC = keys.spec(Kind.VIRTUAL_MACHINE, "web")
+RECORDED = pytest.mark.parametrize("recorded", [False, True], ids=["without a record", "with one"])
 
 
 @pytest.fixture
@@ -99,30 +100,67 @@ def test_an_image_is_not_purged_under_a_guest_without_a_record(people: People) -
     people.says("web", "VM later writes to it on node")
 
 
-@pytest.mark.parametrize("recorded", [False, True], ids=["without a record", "with one"])
-@pytest.mark.parametrize("to", ["a node", "a host outside"])
-def test_the_file_of_a_guest_that_a_person_has_moved_is_not_free_before_all_nodes_have_looked(
-    people: People, recorded: bool, to: str
-) -> None:
+def written(people: People, recorded: bool) -> None:
+    """`later` runs on the disk of `web`."""
     if recorded:
         people.save("later", vm("later", WEBS))
         people.runs("later", FILE)
     else:
         written_without_a_record(people)
-    people.save("web", vm("web", ROOT), wait=10.0)
+
+
+def moved_unheard(people: People, *, but: str = "r1", outside: bool = False) -> str:
+    """The node whose daemon is off while a person moves `later` to it, or to a host outside."""
     (guest,) = (
         it for host in people.cluster.hosts for it in people.cluster.guests(host) if it.name == "later"
     )
-    silent = min({"r1", "r2", "r3"} - {guest.node, people.bound("web")})
+    silent = min({"r1", "r2", "r3"} - {guest.node, but})
     people.world.node(silent).stop()
     people.world.run_for(10.0)
-    by_hand.migrate(people.cluster, "later", silent if to == "a node" else "")
+    by_hand.migrate(people.cluster, "later", "" if outside else silent)
     people.world.run_for(120.0)
+    return silent
+
+
+@RECORDED
+@pytest.mark.parametrize("to", ["a node", "a host outside"])
+def test_the_file_of_a_guest_that_a_person_has_moved_is_not_free_before_all_nodes_have_looked(
+    people: People, recorded: bool, to: str
+) -> None:
+    written(people, recorded)
+    people.save("web", vm("web", ROOT), wait=10.0)
+    silent = moved_unheard(people, but=people.bound("web"), outside=to != "a node")
     assert people.disks("web") == ()
     people.says("web", f"may write to it on {silent}, not heard since")
     people.world.node(silent).start()
     people.world.run_for(120.0)
     assert people.disks("web") == (() if to == "a node" else (FILE,))
+
+
+def test_an_image_is_not_purged_under_a_guest_that_a_person_has_moved(people: People) -> None:
+    written_without_a_record(people)
+    silent = moved_unheard(people)
+    order_purge(people, "r1")
+    people.world.run_for(60.0)
+    assert people.files.trashed == []
+    people.says("web", f"may write to it on {silent}, not heard since")
+    people.world.node(silent).start()
+    people.world.run_for(60.0)
+    assert (people.files.trashed, people.disks("later")) == ([], (FILE,))
+
+
+@RECORDED
+def test_an_image_is_not_rolled_back_under_a_guest_that_a_person_has_moved(
+    people: People, recorded: bool
+) -> None:
+    ask_where_it_is(people.cluster, "r1", "web", "create", lambda at: at.snapshots.take("web", "s"))
+    people.world.run_for(10.0)
+    written(people, recorded)
+    silent = moved_unheard(people)
+    ask_where_it_is(people.cluster, "r1", "web", "rollback", lambda at: at.snapshots.roll_back("web", "s"))
+    people.world.run_for(30.0)
+    why = f"VM later has left its host, and may write to it on {silent}"
+    assert people.world.log.said(f"rollback on r1: {why}")
 
 
 def test_an_image_is_not_rolled_back_under_a_guest_without_a_record(people: People) -> None:
