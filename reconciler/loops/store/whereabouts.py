@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from reconciler.loops.store.views import Views
+from reconciler.planning.guests.known_nodes import NODE_KEYS, known_nodes
 from reconciler.planning.guests.whereabouts import (
     Found,
     Missed,
@@ -17,13 +18,8 @@ from reconciler.planning.guests.whereabouts import (
     unseen,
 )
 from reconciler.resources import keys
-from reconciler.resources.fencing import FenceRecord
 from reconciler.resources.inventories import LEARNT, Inventory, Learning
 from reconciler.resources.kinds import Kind
-from reconciler.resources.membership import Member
-from reconciler.resources.records import Session
-
-_KEYS = (keys.INVENTORIES, keys.MEMBERS, keys.FENCES, keys.SESSIONS, LEARNT)
 
 
 class Whereabouts:
@@ -48,7 +44,7 @@ class Whereabouts:
         views.cache.subscribe(self._note)
 
     def _note(self, changed: frozenset[str]) -> None:
-        if any(key.startswith(_KEYS) for key in changed):
+        if any(key.startswith(NODE_KEYS) for key in changed):
             self._nodes = None
 
     def nodes(self) -> Nodes:
@@ -59,35 +55,8 @@ class Whereabouts:
 
     def nodes_now(self) -> Nodes:
         """The same, as of now."""
-        views, heard = self._views, self._heard()
-        fences = views.records(keys.FENCES, FenceRecord)
-        sessions = views.records(keys.SESSIONS, Session)
-        members = views.records(keys.MEMBERS, Member)
-        # What was proven of a host says nothing of the daemon that has begun since, perhaps on another one.
-        proven = {
-            node: fence for node, fence in fences.items() if not _began_since(fence, sessions.get(node))
-        }
-        return Nodes(
-            members=frozenset(self._names(keys.MEMBERS)),
-            inventories=self._inventories(heard, sessions),
-            down=frozenset(node for node, fence in proven.items() if fence.host_proofs and node not in heard),
-            sought=frozenset(name for name, member in members.items() if member.applicant is not None),
-            fenced=frozenset(fences),
-            shut_out=frozenset(node for node, fence in proven.items() if _shuts_out(fence)),
-            heard=heard,
-            learning=views.record(LEARNT, Learning),
-        )
-
-    def _inventories(self, heard: frozenset[str], sessions: Mapping[str, Session]) -> dict[str, Inventory]:
-        """What each node says; not by a name that its host had before in the same boot, if it is heard under
-        its new one by now."""
-        boots = {name: found.boot_id for name, found in sessions.items()}
-        speaking = {boots[name] for name in heard if name in boots}
-        return {
-            name: said
-            for name, said in self._views.records(keys.INVENTORIES, Inventory).items()
-            if name in heard or boots.get(name) not in speaking
-        }
+        members = (item.key for item in self._views.cache.prefix(keys.MEMBERS))
+        return known_nodes(self._views, members, self._heard())
 
     def _names(self, prefix: str) -> list[str]:
         return [item.key.removeprefix(prefix) for item in self._views.cache.prefix(prefix)]
@@ -172,11 +141,3 @@ def known_vms(views: Views, *more: str) -> tuple[str, ...]:
     """The names of all VMs, of those that there were before the store was accepted, and these."""
     learning = views.record(LEARNT, Learning) or Learning()
     return tuple(sorted({*views.names(Kind.VIRTUAL_MACHINE), *learning.vms, *more}))
-
-
-def _began_since(fence: FenceRecord, session: Session | None) -> bool:
-    return session is not None and session.session > fence.session
-
-
-def _shuts_out(fence: FenceRecord) -> bool:
-    return bool(fence.released and fence.blocklisted) and not any(each.lifted for each in fence.blocklisted)
