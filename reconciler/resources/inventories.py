@@ -32,11 +32,11 @@ class Stray:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Departed:
-    """A VM whose run a migration took away that vcl did not make. `word`: the last request to start or retry
-    it that a person had made by then: a later one means that it is to start here all the same.
+    """A VM whose run a migration took away that vcl did not make. `word`: its Intent.reset_failures by then.
+    From then on only `vcl retry` changes that, and means that it runs nowhere.
 
-    Of a stray also its `images`, and `revision`: one at which it had left, so that all nodes are asked to
-    look from then on; 0 until that is known.
+    `revision`: of the emptied claim; 0 from a release that did not note it. Of a stray: one at which it had
+    left, so that all nodes are asked to look from then on; 0 until that is known. `images`: of a stray only.
     """
 
     name: str
@@ -44,6 +44,10 @@ class Departed:
     word: str = ""
     images: tuple[str, ...] = ()
     revision: int = 0
+
+    def is_of(self, name: str, uid: str, revision: int) -> bool:
+        """Whether it is about that emptied claim: a node that is off keeps its note of an earlier one."""
+        return (self.name, self.uid) == (name, uid) and self.revision in (0, revision)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

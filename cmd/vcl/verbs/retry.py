@@ -19,7 +19,8 @@ def run(
 ) -> int:
     """Forget failures and try again now.
 
-    vcl waits longer after every failed start; this begins anew, at once.
+    vcl waits longer after every failed start; this begins anew, at once. Of a guest that has left by
+    `virsh migrate` and was not found, it is also your word that it runs nowhere.
 
     \b
     Example:

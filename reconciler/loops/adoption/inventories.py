@@ -272,13 +272,13 @@ class Inventories:
             if claim is None or claim.node or claim.exit != ExitReason.MIGRATED:
                 continue
             noted = known.get(name)
-            if noted is not None and noted.uid == claim.uid:
+            if noted is not None and noted.is_of(name, claim.uid, item.revision):
                 found.append(noted)
-            elif not self._noted(name, claim.uid):
+            elif not self._noted(name, claim.uid, item.revision):
                 word = views.intent(name).reset_failures or ""
-                found.append(Departed(name=name, uid=claim.uid, word=word))
+                found.append(Departed(name=name, uid=claim.uid, word=word, revision=item.revision))
         return tuple(found)
 
-    def _noted(self, name: str, uid: str) -> bool:
+    def _noted(self, name: str, uid: str, revision: int) -> bool:
         said = self._context.views.records(keys.INVENTORIES, Inventory).values()
-        return any((d.name, d.uid) == (name, uid) for inventory in said for d in inventory.departed)
+        return any(d.is_of(name, uid, revision) for inventory in said for d in inventory.departed)

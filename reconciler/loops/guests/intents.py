@@ -15,6 +15,8 @@ from reconciler.loops.store.writer import Writer
 from reconciler.planning.guests.intents import Target, Verb, VerbRequest, apply_verb, is_empty
 from reconciler.planning.placement.desired import desired
 from reconciler.planning.power.node_intents import NodeRequest, NodeVerb, apply_node_verb, asks_nothing
+from reconciler.planning.status.snapshots import Reader
+from reconciler.planning.status.vms import doubt
 from reconciler.ports.clock import Clock, Ids
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, InvalidInput, NotFound
@@ -55,7 +57,9 @@ class Intents:
             after = apply_verb(request, self._target(name, before), before)
             if after == before:
                 return False
-            if await self._vms.commit(name, None if is_empty(after) else after):
+            # The guest may just have left its host: then a start is no word that it runs nowhere.
+            also = (keys.claim(name),) if verb in (Verb.START, Verb.RESTART) else ()
+            if await self._vms.commit(name, None if is_empty(after) else after, *also):
                 return True
             await self._vms.catch_up()
         raise ConflictError(
@@ -129,4 +133,5 @@ class Intents:
             wish=wanted.wish,
             why=wanted.reason,
             kept=bool(record.kept_until),
+            in_doubt=bool(doubt(Reader(self._views.cache), name, record.metadata.uid, claim, intent)),
         )

@@ -21,6 +21,7 @@ from reconciler.loops.placement.context import MasterContext
 from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm
 from reconciler.loops.placement.writes import placed_status
 from reconciler.loops.store.writer import conflicts
+from reconciler.planning.placement.desired import Wish
 from reconciler.planning.placement.eviction import Evictions, Guest, Held, Move, Way
 from reconciler.planning.placement.master import (
     Bind,
@@ -174,7 +175,7 @@ class Master:
             return MasterPlan()
         nodes = read_nodes(self._context.views, self._context.absent)
         constraints = read_constraints(self._context.views)
-        vms = [records for name, records in self._records.items() if name not in held]
+        vms = [self._as_sought(records) for name, records in self._records.items() if name not in held]
         plan = await self._plan(vms, nodes, constraints)
         plan = await self._in_turn(plan, nodes)
         self._pass_seconds = self._context.clock.monotonic() - began
@@ -191,6 +192,13 @@ class Master:
         await self._evict(plan, [node.name for node in nodes])
         await self._rebalance(nodes, constraints)
         return plan
+
+    def _as_sought(self, records: VmRecords) -> VmRecords:
+        """Anew for each plan: who is heard is in no record."""
+        whereabouts = self._context.whereabouts
+        if records.desired.wish is not Wish.DELETED or whereabouts is None:
+            return records
+        return replace(records, sought=whereabouts.is_sought(records.metadata.name))
 
     async def _keep_intents(self) -> None:
         """Bring what verbs asked of nodes in step with the manifests. What cannot be read is left alone."""

@@ -18,7 +18,7 @@ from reconciler.loops.status.watches import ObjectWatch
 from reconciler.loops.store.cache import StoreCache
 from reconciler.planning.status import tables
 from reconciler.planning.status.cluster_view import NodeLine
-from reconciler.planning.status.merge import dependents, merged_object, object_exists
+from reconciler.planning.status.merge import Doubted, dependents, merged_object, object_exists
 from reconciler.planning.status.nodes import with_liveness
 from reconciler.planning.status.selectors import Requirements, selects
 from reconciler.planning.status.tables import Surroundings
@@ -60,6 +60,7 @@ class Objects:
     def __init__(self, cache: StoreCache, liveness: Liveness = lambda node: None) -> None:
         self._cache = cache
         self._liveness = liveness
+        self._doubted = Doubted(cache)
         self._names: dict[Kind, set[str]] = {kind: set() for kind in Kind}
         self._sorted: dict[Kind, tuple[str, ...]] = {}
         self._views: dict[ObjectId, ObjectView] = {}
@@ -70,7 +71,7 @@ class Objects:
         self._watches: set[ObjectWatch] = set()
         self._listeners: list[Listener] = []
         if cache.revision >= 0:
-            self._take(item.key for item in cache.prefix(""))
+            self._take(frozenset(item.key for item in cache.prefix("")))
             self._history.clear()
         cache.subscribe(self._on_changes)
 
@@ -202,22 +203,23 @@ class Objects:
 
     def _on_changes(self, changed: frozenset[str]) -> None:
         first = self._horizon < 0
-        self._take(sorted(changed))
+        self._take(changed)
         if first:
             # What happened before this daemon first read the store is not known, and so not replayed.
             self._history.clear()
             self._horizon = self.revision
 
-    def _take(self, changed: Iterable[str]) -> None:
+    def _take(self, changed: frozenset[str]) -> None:
         """Note what these keys' changes may alter; indirect ones leave the object's own records as they are,
         and removed records no revision, so that the object's version has to be raised for both."""
         touched: dict[ObjectId, bool] = {}
-        for key in changed:
+        for key in sorted(changed):
             removed = self._cache.get(key) is None
             for kind, name in dependents(key):
                 for each in (name,) if name is not None else self.names(kind):
                     raised = removed or name is None
                     touched[kind, each] = touched.get((kind, each), False) or raised
+        touched |= {(Kind.VIRTUAL_MACHINE, name): True for name in self._doubted.by(changed)}
         seen = frozenset(id for id, raised in touched.items() if self._touch(id, raised))
         for listener in list(self._listeners) if seen else ():
             listener(seen)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from reconciler.loops.store.cache import StoreCache
-from reconciler.planning.status.merge import dependents, merged_object
+from reconciler.planning.status.merge import Doubted, dependents, merged_object
 from reconciler.ports.clock import Clock
 from reconciler.ports.manifests import StatusSink
 from reconciler.resources.errors import VclError
@@ -39,6 +39,7 @@ class StatusTreeLoop:
         self._sink = sink
         self._clock = clock
         self._merge = merge
+        self._doubted = Doubted(cache)
         self._known: set[ObjectId] = set()
         self._dirty: set[ObjectId] = set()
         self._started = False
@@ -89,6 +90,7 @@ class StatusTreeLoop:
                     self._dirty.add((kind, name))
                 else:
                     self._dirty.update(known for known in self._known if known[0] is kind)
+        self._dirty.update((Kind.VIRTUAL_MACHINE, name) for name in self._doubted.by(changed))
         self._wake.set()
 
     async def _start(self) -> None:

@@ -39,10 +39,11 @@ class IntentRecords:
             raise InvalidInput(f"the store's record {key} cannot be read, so nothing was changed")
         return intent or cls()
 
-    async def commit(self, name: str, intent: object | None) -> bool:
-        """Write the record, or remove it (None); False when it has to be judged again. Raises StoreError."""
+    async def commit(self, name: str, intent: object | None, *also: str) -> bool:
+        """Write the record, or remove it (None); False when it has to be judged again. `also`: more keys that
+        it was judged by. Raises StoreError."""
         key = keys.intent(self._kind, name)
-        looked_at = (key, keys.spec(self._kind, name))
+        looked_at = (key, keys.spec(self._kind, name), *also)
         compares = {each: self._cache.revision_of(each) for each in looked_at}
         try:
             if intent is None:

@@ -14,7 +14,9 @@ from reconciler.planning.guests.whereabouts import (
     asks,
     elsewhere,
     find,
+    is_sought,
     unheard,
+    unlearnt,
     unseen,
 )
 from reconciler.resources import keys
@@ -63,31 +65,34 @@ class Whereabouts:
 
     def waits(self) -> str:
         """Why nothing may be started or ended on any node yet; empty when it may."""
-        if opening := self._opening():
-            return opening
-        learning = self.nodes().learning
-        if learning is None or learning.done:
-            return ""
-        return f"first every node says what runs on it, since the store was accepted on {learning.by}"
+        return self._opening() or unlearnt(self.nodes())
 
     def elsewhere(self, name: str, *, here: bool = False) -> str:
         """Why this node must not start the VM: it runs on another one, or may. `here`: why it must not take
         over what runs on it."""
+        missed = self._missed(name, here=here)
+        if missed is not None and elsewhere(missed, self.nodes(), self._node):
+            return elsewhere(missed, self.nodes_now(), self._node)
+        return ""
+
+    def is_sought(self, name: str) -> bool:
+        """Whether the VM must not be forgotten yet: its guest may have moved to another node."""
+        missed = self._missed(name)
+        return missed is not None and asks(missed.claim) and is_sought(missed, self.nodes_now())
+
+    def _missed(self, name: str, *, here: bool = False) -> Missed | None:
         views = self._views
-        record, claim = views.spec_record(Kind.VIRTUAL_MACHINE, name), views.claim(name)
+        record = views.spec_record(Kind.VIRTUAL_MACHINE, name)
         if record is None:
-            return ""
-        missed = Missed(
+            return None
+        return Missed(
             name=name,
             uid=record.metadata.uid,
-            claim=claim,
+            claim=views.claim(name),
             revision=views.cache.revision_of(keys.claim(name)),
             word=views.intent(name).reset_failures or "",
             here=here,
         )
-        if elsewhere(missed, self.nodes(), self._node):
-            return elsewhere(missed, self.nodes_now(), self._node)
-        return ""
 
     def unseen(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM with these images may run on a node that was never heard of it."""

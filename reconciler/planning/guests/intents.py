@@ -40,13 +40,14 @@ class VerbRequest:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
     """The VM as the verb finds it: `wish` and `why` are what `desired()` says before the verb; `kept`: its
-    manifest is gone."""
+    manifest is gone; `in_doubt`: no node has claimed it, and it may run all the same."""
 
     name: str
     strategy: RunStrategy
     wish: Wish
     why: str = ""
     kept: bool = False
+    in_doubt: bool = False
 
 
 def apply_verb(request: VerbRequest, target: Target, intent: Intent) -> Intent:
@@ -59,9 +60,13 @@ def apply_verb(request: VerbRequest, target: Target, intent: Intent) -> Intent:
             f"virtualmachine '{target.name}' is being deleted",
             cure="wait for `vcl get vm` to show that it is gone, then apply its manifest again",
         )
-    if target.kept and request.verb is not Verb.STOP:
+    settles = target.in_doubt and request.verb is Verb.RETRY
+    if target.kept and request.verb is not Verb.STOP and not settles:
         raise ConflictError(f"virtualmachine '{target.name}' cannot run: {target.why}")
     changed = _changed(request, target, intent)
+    if target.in_doubt and not settles:
+        # A new id is a person's word that it runs nowhere: `vcl start --all` does not mean that.
+        changed = replace(changed, reset_failures=intent.reset_failures)
     if changed == intent:
         return intent
     return replace(changed, run_strategy=target.strategy.value, requested=request.now)

@@ -58,7 +58,7 @@ class Nodes:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Missed:
     """A VM that this node may start, or that runs on it without a record (`here`). `revision`: of its claim,
-    0 without one; `word`: the last request of a person to start or retry it."""
+    0 without one; `word`: its Intent.reset_failures, as in Departed."""
 
     name: str
     uid: str
@@ -130,6 +130,13 @@ def answers(nodes: Nodes, *, patience: bool) -> Answers:
     waits = patience and bool(missing & nodes.heard)
     enough = len(known) >= majority(len(nodes.members)) and not waits
     return Answers(enough=enough, missing=tuple(sorted(missing)))
+
+
+def unlearnt(nodes: Nodes) -> str:
+    """Why nothing is known of any VM yet; empty when no round is under way."""
+    if nodes.learning is None or nodes.learning.done:
+        return ""
+    return f"first every node says what runs on it, since the store was accepted on {nodes.learning.by}"
 
 
 def unheard(nodes: Nodes) -> tuple[str, ...]:
@@ -221,7 +228,7 @@ def _earlier(stray: Stray, node: str) -> str:
 
 def elsewhere(vm: Missed, nodes: Nodes, me: str) -> str:
     """Why the VM must not be started on `me`, because it runs on another host, or may; empty when it may
-    start. A person's later word to start it counts for what nobody else can know."""
+    start. A person's later `vcl retry` counts for what nobody else can know."""
     strays = {node: stray for node, stray in nodes.strays(vm.name).items() if node != me}
     if strays and vm.here:
         return _unowned(vm.name, nodes.strays(vm.name), me)
@@ -261,7 +268,7 @@ def _left(vm: Missed, nodes: Nodes, me: str) -> str:
 
 
 def is_given_up(guest: Departed, word: str) -> bool:
-    """Whether a person has asked for a start since it left. The word goes with its VM: that is none."""
+    """Whether a person has said `vcl retry` since it left. The word goes with its VM: that is none."""
     return word not in ("", guest.word)
 
 
@@ -272,12 +279,20 @@ def awaited(nodes: Nodes, revision: int, exit: str | None = ExitReason.MIGRATED)
     return sorted(asked & nodes.members - (answered(nodes, revision - 1) if revision else frozenset()))
 
 
+def is_sought(vm: Missed, nodes: Nodes) -> bool:
+    """Whether its guest may have moved to a node, and that is not settled: its emptied claim is all that
+    keeps its name and its files from others."""
+    if vm.claim is None or not asks(vm.claim) or _asked_since(vm, nodes):
+        return False
+    return bool(awaited(nodes, vm.revision, vm.claim.exit) or nodes.strays(vm.name))
+
+
 def _asked_since(vm: Missed, nodes: Nodes) -> bool:
     noted = [
         departed.word
         for inventory in nodes.inventories.values()
         for departed in inventory.departed
-        if (departed.name, departed.uid) == (vm.name, vm.uid)
+        if departed.is_of(vm.name, vm.uid, vm.revision)
     ]
     return bool(noted) and vm.word not in noted
 

@@ -49,6 +49,8 @@ class VmRecords:
     """How that has failed while its node is drained."""
     migration: MigrationRecord | None = None
     """The one that is asked for, or under way."""
+    sought: bool = False
+    """Of one that is deleted: its guest may have moved to a node that has not said so yet."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -163,7 +165,7 @@ def _sorted_out(
     demands: list[VmDemand] = []
     for records in sorted(vms, key=lambda r: r.metadata.name):
         name, wish = records.metadata.name, records.desired.wish
-        if wish is Wish.DELETED and not _owned(records) and not _purge_left(records):
+        if wish is Wish.DELETED and not (_owned(records) or _purge_left(records) or records.sought):
             finals.append(Finalise(vm=name))
             continue
         if not _wants(records) and records.binding is not None and not _owned(records):

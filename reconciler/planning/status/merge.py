@@ -1,7 +1,8 @@
 """One familiar object out of the many records that the store keeps about it (docs/api.md, "merged").
 
 Everybody writes records of their own, so that nobody overwrites anybody; people see them as one. Invariants:
-the same snapshot gives the same object, and `dependents` names every object that a key's change can alter.
+the same snapshot gives the same object, and `dependents` names every object that a key's change can alter,
+but for the VMs that `Doubted` names.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from reconciler.planning.guests.known_nodes import NODE_KEYS
 from reconciler.planning.status.conditions import merged_conditions
 from reconciler.planning.status.fencing import failover_object
 from reconciler.planning.status.migration import migration_object
@@ -24,6 +26,7 @@ from reconciler.planning.status.vms import (
 from reconciler.resources import keys
 from reconciler.resources.codec import encode
 from reconciler.resources.infrastructure import Power
+from reconciler.resources.inventories import LEARNT, Inventory, Learning
 from reconciler.resources.kinds import API_VERSION, Kind
 from reconciler.resources.records import ClusterRecord, ObjectMeta, SpecRecord
 
@@ -110,6 +113,24 @@ def dependents(key: str) -> tuple[tuple[Kind, str | None], ...]:
     if key == keys.CLUSTER:
         return ((Kind.CLUSTER, CLUSTER_NAME), *((kind, None) for kind in _REPORTED))
     return ()
+
+
+class Doubted:
+    """The few VMs whose `doubt` hangs on records of nodes: no key tells which they are."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self._snapshot = snapshot
+        self._before = set[str]()
+
+    def by(self, changed: frozenset[str]) -> list[str]:
+        """Whose doubt may have begun, changed or ended with these keys. To be told of every change."""
+        if not any(key.startswith(NODE_KEYS) for key in changed):
+            return []
+        reader = Reader(self._snapshot)
+        named = {name for said in reader.records(keys.INVENTORIES, Inventory).values() for name in said.names}
+        named |= {*(reader.record(LEARNT, Learning) or Learning()).vms}
+        either, self._before = self._before | named, named
+        return sorted(name for name in either if reader.exists(keys.spec(Kind.VIRTUAL_MACHINE, name)))
 
 
 def _metadata(

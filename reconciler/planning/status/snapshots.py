@@ -45,6 +45,16 @@ class Reader:
         """Whether the store has the key; it does not count for the revision."""
         return self._snapshot.get(key) is not None
 
+    def revision_of(self, key: str) -> int:
+        """0 when the store has no such key; it does not count for the revision."""
+        item = self._snapshot.get(key)
+        return item.revision if item is not None else 0
+
+    def mentions(self, prefix: str, name: str) -> bool:
+        """Whether a record under the prefix has this name as one of its strings."""
+        quoted = json.dumps(name).encode()
+        return any(quoted in item.value for item in self._snapshot.prefix(prefix))
+
     def raw(self, key: str) -> dict[str, Any] | None:
         """The record as JSON-shaped data, or None when there is none or it cannot be read."""
         item = self._snapshot.get(key)
@@ -68,6 +78,11 @@ class Reader:
         """The record as a value, or None when there is none or it cannot be read."""
         data = self.raw(key)
         return None if data is None else self.decoded(key, cls, data)
+
+    def records(self, prefix: str, cls: type[T]) -> dict[str, T]:
+        """Those under a prefix that can be read, by the rest of their keys, sorted."""
+        found = ((key, self.record(key, cls)) for key in self.under(prefix))
+        return {key.removeprefix(prefix): record for key, record in found if record is not None}
 
     def decoded(self, key: str, cls: type[T], data: Mapping[str, Any]) -> T | None:
         """`data`, which was read from `key`, as a value; None when it does not fit."""

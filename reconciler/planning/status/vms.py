@@ -10,6 +10,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from reconciler.planning.guests.known_nodes import known_nodes
+from reconciler.planning.guests.whereabouts import Missed, elsewhere, unlearnt, unseen
 from reconciler.planning.membership.liveness import Standing
 from reconciler.planning.placement.desired import Desired, Wish, desired
 from reconciler.planning.placement.failures import blame, in_force
@@ -21,9 +23,11 @@ from reconciler.resources import keys
 from reconciler.resources.backups import BackupRecord
 from reconciler.resources.codec import encode
 from reconciler.resources.devices import devices_in, images_in
+from reconciler.resources.domains import ExitReason
 from reconciler.resources.failures import FailureRecord
 from reconciler.resources.fencing import FenceRecord
 from reconciler.resources.infrastructure import Power
+from reconciler.resources.inventories import LEARNT
 from reconciler.resources.kinds import Kind
 from reconciler.resources.quantity import format_bytes, parse_bytes
 from reconciler.resources.records import Binding, Claim, ClaimPhase, Intent, Pin, SpecRecord
@@ -59,7 +63,8 @@ _LASTING_FIELDS = ("observedGeneration", "restarts", "lastExit")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Parts:
-    """The records about one VM, those of an earlier VM of its name left out. `node`: the node's report."""
+    """The records about one VM, those of an earlier VM of its name left out. `node`: the node's report;
+    `doubt`: why one that is not to run may do so all the same."""
 
     record: SpecRecord
     intent: Intent
@@ -71,6 +76,7 @@ class _Parts:
     master: Mapping[str, Any]
     fencing: bool
     fence: FenceRecord | None
+    doubt: str
 
 
 def vm_status(reader: Reader, record: SpecRecord, manifest: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -175,6 +181,7 @@ def _parts(reader: Reader, record: SpecRecord) -> _Parts:
     master = reader.raw(keys.master_status(Kind.VIRTUAL_MACHINE, name)) or {}
     mine = last if last is not None and last.uid == uid else None
     wanted = desired(record, vm, intent, mine, power_on=power_on(reader)) if vm else None
+    rests = wanted is not None and wanted.wish is not Wish.RUN
     return _Parts(
         record=record,
         intent=intent,
@@ -186,7 +193,24 @@ def _parts(reader: Reader, record: SpecRecord) -> _Parts:
         master=master if master.get("uid") == uid else {},
         fencing=claim is not None and reader.exists(keys.fence(claim.node)),
         fence=reader.aside().record(keys.fence(claim.node), FenceRecord) if claim is not None else None,
+        doubt=doubt(reader, name, uid, last, intent) if rests else "",
     )
+
+
+def doubt(reader: Reader, name: str, uid: str, claim: Claim | None, intent: Intent) -> str:
+    """Why a VM that no node has claimed may run all the same, by the records alone; empty when it is off for
+    sure, or claimed."""
+    if claim is not None and claim.node:
+        return ""
+    moved = claim is not None and claim.exit == ExitReason.MIGRATED
+    if not (moved or reader.mentions(keys.INVENTORIES, name) or reader.mentions(LEARNT, name)):
+        return ""  # as of nearly all VMs: the nodes' records are not decoded for each
+    nodes = known_nodes(reader.aside(), reader.under(keys.MEMBERS), frozenset())
+    at, word = reader.revision_of(keys.claim(name)), intent.reset_failures or ""
+    missed = Missed(name=name, uid=uid, claim=claim, revision=at, word=word)
+    started = reader.revision_of(keys.pin(name))
+    known = unlearnt(nodes) or elsewhere(missed, nodes, "")
+    return known or unseen(name, (), started, nodes, frozenset(), begun=True)
 
 
 def power_on(reader: Reader) -> bool:
@@ -206,7 +230,7 @@ def _phase(parts: _Parts) -> Phase:
     reported = _word(parts.node.get("phase"))
     if parts.claim is not None:
         return reported or _BY_CLAIM[parts.claim.phase]
-    if parts.wanted is None:
+    if parts.wanted is None or parts.doubt:
         return Phase.UNKNOWN
     if parts.wanted.wish is not Wish.RUN:
         return Phase.STOPPED
@@ -228,7 +252,7 @@ def _still_refused(parts: _Parts, phase: Phase) -> bool:
     """The master says no more of a VM that is stopped or deleted, unless another of its name holds it up."""
     if phase is Phase.TERMINATING:
         return merged_conditions(parts.master).get(ConditionType.PLACED, {}).get("reason") == RUNS_ALREADY
-    return phase is not Phase.STOPPED and _refused(parts)
+    return phase is not Phase.STOPPED and not parts.doubt and _refused(parts)
 
 
 def _is_true(conditions: Conditions, kind: ConditionType) -> bool:
@@ -242,7 +266,7 @@ def _conditions(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None)
         del found[ConditionType.PLACED]
     stale = phase not in _READY and _is_true(found, ConditionType.READY)
     # Why it was not ready before is over once the master has found no place for it, or fences its node.
-    stale |= phase in (Phase.UNSCHEDULABLE, Phase.FENCING)
+    stale |= phase in (Phase.UNSCHEDULABLE, Phase.FENCING) or bool(parts.doubt)
     if stale or ConditionType.READY not in found:
         since = parts.fence.began if phase is Phase.FENCING and parts.fence else ""
         if phase is Phase.UNSCHEDULABLE:
@@ -251,6 +275,8 @@ def _conditions(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None)
         found[ConditionType.READY] = condition(
             ConditionType.READY, False, phase.value, generation=generation, since=since
         )
+    if parts.doubt:
+        found[ConditionType.READY]["status"] = ConditionStatus.UNKNOWN.value
     return found
 
 
@@ -284,7 +310,7 @@ def _message(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None, un
     reported = str(parts.node.get("message") or "")
     if phase is Phase.TERMINATING:
         held = str(parts.master.get("message") or "") if _still_refused(parts, phase) else ""
-        return held or reported or _waiting_to_end(parts)
+        return held or parts.doubt or reported or _waiting_to_end(parts)
     if phase is Phase.PENDING and _word(parts.node.get("phase")) in _NEEDS_CLAIM:
         reported = ""  # how its last run ended
     said = []
@@ -302,7 +328,7 @@ def _message(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None, un
         said.append(str(parts.master.get("message") or ""))
     if phase is Phase.STOPPED and parts.wanted is not None and parts.claim is None:
         said.append(parts.wanted.reason)
-    said.append(reported)
+    said += [parts.doubt, reported]
     return next((text for text in said if text), "")
 
 

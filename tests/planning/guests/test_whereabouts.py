@@ -14,6 +14,7 @@ from reconciler.planning.guests.whereabouts import (
     answers,
     elsewhere,
     find,
+    is_sought,
     unheard,
     unseen,
 )
@@ -120,6 +121,27 @@ def test_a_migrated_run_is_started_again_only_on_a_later_word_of_a_person() -> N
     assert "on a host outside" in elsewhere(vm, everywhere, "r1")
     assert "may run on r3" in elsewhere(vm, nodes(r1=said(20, departed=left), r2=said(20)), "r1")
     assert elsewhere(replace(vm, word="b"), everywhere, "r1") == ""
+
+
+@pytest.mark.parametrize(("noted", "counts"), [(20, True), (0, True), (12, False)])
+def test_a_word_counts_against_what_was_noted_of_this_very_end(noted: int, counts: bool) -> None:
+    vm = Missed(name="web", uid="u1", claim=Claim(uid="u1", exit=ExitReason.MIGRATED), revision=20, word="b")
+    known = nodes(r1=said(20, departed=(Departed(name="web", uid="u1", word="a", revision=noted),)))
+    assert (elsewhere(vm, known, "r1") == "") is counts
+
+
+def test_a_vm_is_sought_until_all_that_may_have_it_have_looked_and_none_has() -> None:
+    moved = Missed(name="web", uid="u1", claim=Claim(uid="u1", exit=ExitReason.MIGRATED), revision=20)
+    vanished = replace(moved, claim=Claim(uid="u1", exit=ExitReason.VANISHED))
+    ended = replace(moved, claim=Claim(uid="u1", exit=ExitReason.SHUTDOWN))
+
+    def sought(r3: Inventory, heard: str = "r1 r2 r3") -> list[bool]:
+        known = nodes(heard=heard, r1=said(20), r2=said(20), r3=r3)
+        return [is_sought(vm, known) for vm in (moved, vanished, ended)]
+
+    assert sought(said(9)) == sought(said(20, stray())) == [True, True, False]
+    assert sought(said(9), heard="r1 r2") == [True, False, False]
+    assert sought(said(20)) == [False, False, False]
 
 
 def test_a_guest_that_has_left_without_a_record_holds_up_the_vm_of_its_name_until_a_later_word() -> None:

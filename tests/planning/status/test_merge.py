@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from reconciler.planning.status.merge import dependents, merged_object
 from reconciler.resources import keys
 from reconciler.resources.devices import PciDevice
+from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import (
     Claim,
@@ -98,6 +99,17 @@ def test_a_running_vm_shows_all_that_is_known() -> None:
     assert shown["binding"] == {"node": "r1", "bound": "2026-01-31T12:00:01Z", "reason": "fits"}
     assert shown["ipAddresses"] == ["192.0.2.7"]
     assert [c["type"] for c in shown["conditions"]] == ["ManifestValid", "Ready"]
+
+
+def test_a_vm_that_is_off_by_an_accepted_store_is_unknown_while_the_nodes_are_asked() -> None:
+    asking = Learning(since=9, by="r2", vms=("web",))
+    shown = status({LEARNT: asking}, runStrategy="Halted")
+    assert (shown["phase"], shown["conditions"][-1]["status"]) == ("Unknown", "Unknown")
+    assert shown["message"].endswith("since the store was accepted on r2")
+    assert (
+        status({LEARNT: replace(asking, done="2026-01-31T12:00:09Z")}, runStrategy="Halted")["phase"]
+        == "Stopped"
+    )
 
 
 def test_not_placed_yet_is_pending_and_refused_is_unschedulable() -> None:
