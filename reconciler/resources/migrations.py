@@ -114,7 +114,8 @@ class MigrationSide:
     still has a job of it. `clients`: what may write to the images. `offer`: the source controller's own text,
     which the target has to know beforehand; `door`: the target's, by which the source reaches it; `obstacle`:
     why the guest cannot leave, or come; `doubt`: why it cannot tell what it has, when that is waited for;
-    `displaced`: another domain has the guest's name there."""
+    `displaced`: another domain has the guest's name there; `exit`: of a source, how its copy has ended (an
+    ExitReason)."""
 
     id: str
     node: str
@@ -134,6 +135,7 @@ class MigrationSide:
     obstacle: str = ""
     doubt: str = ""
     displaced: bool = False
+    exit: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

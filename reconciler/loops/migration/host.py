@@ -355,11 +355,11 @@ class MigrationHost:
             if record.phase is MigrationPhase.RESOLVING:
                 raise  # as long as somebody may still be let in, absence says nothing
             log.info("migration %s: %s; trying again", record.id, error)
-        look, clients, other, doubt = Look.UNKNOWN, self._known(here), False, ""
+        look, clients, other, exit, doubt = Look.UNKNOWN, self._known(here), False, "", ""
         try:
             # The source is asked for nothing but whether its call is over: the guest stands still when it is.
             if node == record.target or not running:
-                look, clients, other = await self._look(here, clients)
+                look, clients, other, exit = await self._look(here, clients)
         except (ControllerUnavailable, DiskError, NotFound) as error:
             log.info("vm %s: what is here of it is not known: %s", here.guest.name, error)
             doubt = str(error) if record.phase is MigrationPhase.RESOLVING else ""
@@ -381,6 +381,7 @@ class MigrationHost:
             obstacle=kept.obstacle,
             doubt=doubt,
             displaced=other,
+            exit=exit if node == record.source else "",
         )
         new = saying(record, here.said, now, kept.result)
         if new != here.said or of_older_store(self._context.views, keys.migrating(record.id, node)):
@@ -424,9 +425,9 @@ class MigrationHost:
             return here.claim.clients
         return here.said.clients if here.said is not None else ()
 
-    async def _look(self, here: _Here, known: tuple[str, ...]) -> tuple[Look, tuple[str, ...], bool]:
-        """What is here, what of it may write, and whether another domain is in its place. Raises
-        ControllerUnavailable, DiskError, NotFound."""
+    async def _look(self, here: _Here, known: tuple[str, ...]) -> tuple[Look, tuple[str, ...], bool, str]:
+        """What is here, what of it may write, whether another domain is in its place, and how it has ended.
+        Raises ControllerUnavailable, DiskError, NotFound."""
         said = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
         seen = await self._observe(here)
         look = counts_as(here.record, self._context.node, said, seen)
@@ -439,7 +440,12 @@ class MigrationHost:
             assert isinstance(seen, Observed)
             if look in NEVER_RAN or not here.record.outdated:  # else the claim's images may be long gone
                 known = await self._arrived(here, look, seen, known)
-        return look, known, displaced(here.record, said, seen)
+        return (
+            look,
+            known,
+            displaced(here.record, said, seen),
+            str(seen.exit) if isinstance(seen, Gone) else "",
+        )
 
     async def _arrived(
         self, here: _Here, look: Look, seen: Observed, known: tuple[str, ...]

@@ -8,7 +8,8 @@ Invariants (SAFETY rules 5 and 17):
   If it has not called, what is paused on it is another migration's doing, and stays so; unless it runs
   there, a guest that runs on the target got there otherwise, and goes on.
 * Both hosts are looked at after the source is done: a look counts only if it names the phase Resolving.
-* A claim with two nodes is emptied only with proof for both. What is not known is waited for.
+* A claim with two nodes is emptied only with proof for both. What is not known is waited for. That neither
+  has the guest says nothing of a third host, to which a person may have moved it meanwhile.
 * One that an older store has as under way orders nothing, and what was said of it then proves nothing: the
   claim goes to the host that has the guest, and no copy that has run is ended or resumed for it (rule 3),
   but for what a call has paused that the source's daemon has made since it began.
@@ -20,6 +21,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
+from reconciler.resources.domains import ExitReason
 from reconciler.resources.images import is_network_client
 from reconciler.resources.migrations import (
     ENDED,
@@ -392,8 +394,23 @@ def _resolve(
         words = f"it runs on node {moving.target}"
         goes = passed(claim, target, resume=there is Look.READY)
         return Settle(claim=goes, phase=MigrationPhase.SUCCEEDED, message=words)
-    words = f"neither node {moving.source} nor node {moving.target} has it any more: it is started again"
-    return Settle(claim=nobodys(claim, moving, source, target), phase=MigrationPhase.FAILED, message=words)
+    exit = _gone_on(facts, claim, source)
+    then = "another migration has taken it" if exit is ExitReason.MIGRATED else "it is started again"
+    words = f"neither node {moving.source} nor node {moving.target} has it any more: {then}"
+    return Settle(claim=nobodys(claim, exit, source, target), phase=MigrationPhase.FAILED, message=words)
+
+
+def _gone_on(facts: Facts, claim: Claim, source: MigrationSide | None) -> ExitReason | None:
+    """How the source's copy has ended, if the guest may go on on a third host. When the target had a copy,
+    the migration that the source's hypervisor tells of is likely this one."""
+    ends = facts.record.ends
+    if source is None or _heard(facts) or source.node in ends:
+        return None
+    if source.exit == ExitReason.MIGRATED:
+        return ExitReason.VANISHED if ends else ExitReason.MIGRATED
+    return (
+        ExitReason.VANISHED if (source.exit, source.boot_id) == (ExitReason.UNKNOWN, claim.boot_id) else None
+    )
 
 
 def _left_over(
@@ -445,15 +462,17 @@ def passed(claim: Claim, target: MigrationSide, *, resume: bool) -> Claim:
 
 
 def nobodys(
-    claim: Claim, moving: ClaimMigration, source: MigrationSide | None, target: MigrationSide | None
+    claim: Claim, exit: ExitReason | None, source: MigrationSide | None, target: MigrationSide | None
 ) -> Claim:
-    """Emptied with proof for both. The run is not over: it keeps its start, and ends without an exit."""
+    """Emptied with proof for both. The run is not over: a start that was asked for is still to be honoured.
+    `exit`: of one that may go on elsewhere."""
     seen = tuple(client for side in (source, target) if side is not None for client in side.clients)
     return Claim(
         uid=claim.uid,
         former_clients=_lingering(claim.former_clients, claim.clients, seen),
+        former_disks=claim.disks if exit else (),
+        exit=str(exit) if exit else None,
         generation=claim.generation,
-        start=claim.start,
         restart=claim.restart,
         reset=claim.reset,
         resume=claim.resume,

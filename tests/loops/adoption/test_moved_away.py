@@ -11,11 +11,13 @@ from reconciler.loops.manifests.apply import Manifests
 from reconciler.loops.status.objects import Objects
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
+from reconciler.resources.domains import ExitReason
 from reconciler.resources.inventories import Inventory
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, load
+from reconciler.sim.guests.guests import Faults
 from reconciler.sim.people import by_hand
-from reconciler.sim.scenarios.verbs import ask_of_vm
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_migrate
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, vm
 
@@ -157,3 +159,36 @@ def test_a_vm_that_an_older_store_has_as_off_is_unknown_until_all_nodes_are_hear
     people.world.run_for(30.0)
     assert people.shown()[0] == "Stopped"
     assert people.cluster.hosts["r1"].status.shown[VM.value, "web"]["status"]["phase"] == "Stopped"
+
+
+@pytest.mark.parametrize("said", [ExitReason.MIGRATED, ExitReason.UNKNOWN])
+def test_a_migration_of_vcls_that_loses_it_to_a_persons_starts_no_second_copy(
+    people: Watchers, said: ExitReason
+) -> None:
+    """Without a reason only nodes that are heard are asked: this one's libvirt hangs."""
+    third = min({"r2", "r3"} - {people.home("web")})
+    if said is ExitReason.MIGRATED:
+        people.world.node(third).stop()
+    else:
+        people.cluster.loops(third).ports.controllers["dummy"].hypervisor.faults = Faults(
+            unavailable=("inventory",)
+        )
+    people.world.run_for(10.0)
+    there = by_hand.migrate(people.cluster, "web", third, said=said)
+    people.world.run_for(0.03)
+    ask_to_migrate(people.cluster, "r1", "web", "r1")
+    people.world.run_for(60.0)
+    assert people.world.log.said("MigrationFailed: neither node")
+    assert people.disks("web") == (FILE,)
+    assert there in people.cluster.guests(third)
+
+
+def test_a_vm_that_was_started_by_hand_runs_again_when_its_migration_loses_it(people: Watchers) -> None:
+    people.save("web", vm("web", ROOT, runStrategy="Manual"))
+    people.say(Verb.START)
+    ask_to_migrate(people.cluster, "r1", "web", "r1")
+    people.world.run_until(lambda: bool(people.cluster.wire.jobs), 10.0, "it is being copied")
+    by_hand.destroy(people.cluster, "web")
+    people.world.run_for(10.0)
+    assert people.world.log.said("has it any more: it is started again")
+    people.runs("web", FILE)

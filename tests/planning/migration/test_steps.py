@@ -207,6 +207,26 @@ def test_what_is_paused_although_the_source_has_not_called_is_another_migrations
     assert told(next_step(resolving(here, there, called=False))) == expected
 
 
+@pytest.mark.parametrize(
+    ("said", "ends", "exit"),
+    [
+        ({"exit": "Migrated"}, (), "Migrated"),
+        ({"exit": "Migrated", "called": True, "result": CallResult.FAILED}, (), "Migrated"),
+        ({"exit": "Migrated", "called": True, "result": CallResult.FAILED}, ("r2",), "Vanished"),
+        ({"exit": "Migrated", "called": True, "result": CallResult.SUCCEEDED}, (), None),
+        ({"exit": "Unknown"}, (), "Vanished"),
+        ({"exit": "Unknown"}, ("r1", "r2"), None),
+        ({"exit": "Unknown", "boot_id": "later"}, (), None),
+        ({"exit": "Crashed"}, (), None),
+        ({}, (), None),
+    ],
+)
+def test_a_guest_that_neither_host_has_may_go_on_on_a_third(said, ends, exit) -> None:
+    facts = at(MigrationPhase.RESOLVING, side("r1", A, **said), side("r2", A))
+    claim = next_step(replace(facts, record=replace(facts.record, ends=ends))).claim
+    assert (claim.node, claim.exit, claim.former_disks) == ("", exit, HELD.disks if exit else ())
+
+
 @pytest.mark.parametrize("there", [RUN, PAU])
 def test_a_guest_that_was_on_the_target_before_is_not_recorded_as_having_the_claims_images(there) -> None:
     target = side("r2", there, clients=("dummy:web", "10.0.0.2:0/7"))
@@ -249,7 +269,7 @@ def test_a_claim_that_both_lost_remembers_the_clients_of_both_and_the_run_goes_o
     step = next_step(resolving(A, A))
     assert isinstance(step, Settle)
     assert step.claim.former_clients == ("10.0.0.1:0/1", "10.0.0.2:0/1")
-    assert (step.claim.start, step.claim.exit, step.claim.disks) == ("s", None, ())
+    assert (step.claim.start, step.claim.exit, step.claim.disks) == (None, None, ())
 
 
 def test_fencing_one_host_leaves_the_other() -> None:
