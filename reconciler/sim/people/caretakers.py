@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+from reconciler.planning.guests.intents import Verb
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
@@ -11,7 +12,7 @@ from reconciler.sim.guests.wire import Stage
 from reconciler.sim.people import by_hand
 from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import stored
-from reconciler.sim.scenarios.verbs import ask_of_node, ask_to_migrate
+from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm, ask_to_migrate
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import Agenda
 
@@ -49,7 +50,7 @@ class Caretakers:
 
 class Movers:
     """People who migrate VMs from any node, and now and then think better of it, or do it past vcl with
-    `virsh`; hypervisors that break off."""
+    `virsh` while a colleague asks vcl for the same VM; hypervisors that break off."""
 
     def __init__(self, cluster: SimCluster, seed: int) -> None:
         self._cluster = cluster
@@ -66,7 +67,14 @@ class Movers:
         if dice < 0.2:
             stage = self._cluster.wire.breaks[vm] = self._random.choice(tuple(Stage))
             self._cluster.world.say(f"a migration of {vm} will break off: {stage}")
-        if dice > 0.9:
+        cluster = self._cluster
+        # Accidents are short, so a host that nobody sees into would seldom be hit by chance.
+        unseen = [
+            host for host in sorted(cluster.hosts) if cluster.world.node(host).on and not cluster.loops(host)
+        ]
+        if unseen and dice > 0.6:
+            self._virsh(vm, unseen[0])
+        elif dice > 0.9:
             self._virsh(vm, on)
         else:
             ask_to_migrate(self._cluster, on, vm, cancel=dice > 0.8)
@@ -81,6 +89,15 @@ class Movers:
             world.say(f"virsh migrate {vm} to {target}: {error}")
         else:
             world.say(f"virsh migrate {vm} to {target}")
+            self._meanwhile(vm)
+
+    def _meanwhile(self, vm: str) -> None:
+        cluster, dice = self._cluster, self._random.random()
+        on, later = self._random.choice(sorted(cluster.hosts)), cluster.world.schedule.call_later
+        if dice < 0.3:
+            later(self._random.uniform(0.0, by_hand.STEP), ask_to_migrate, cluster, on, vm)
+        elif dice < 0.6:
+            later(self._random.uniform(0.0, 3.0), ask_of_vm, cluster, on, Verb.START, vm)
 
     def _is_shut_out(self, vm: str) -> bool:
         """Whether a fence has left a copy of it. On another host that would be a new client of Ceph, and
