@@ -88,7 +88,8 @@ class Inventories:
             name = key.removeprefix(keys.CLAIMS)
             asked = key.startswith(keys.CLAIMS) and (name in named or asks(self._context.views.claim(name)))
             sought = key.startswith((keys.INVENTORIES, keys.INTENTS)) and self._sought()
-            if asked or sought or key == LEARNT:
+            # A takeover writes this node's too, from a copy that may be behind.
+            if asked or sought or key in (LEARNT, keys.inventory(self._context.node)):
                 self._changed.set()
                 return
 

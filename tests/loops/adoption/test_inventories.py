@@ -105,3 +105,16 @@ def test_one_that_ended_with_its_host_keeps_nothing_from_starting(lab: Lab) -> N
     lab.world.run_for(5.0)
     host.power_on()
     lab.until_recorded("web")
+
+
+def test_an_inventory_that_a_takeover_has_written_over_with_an_older_one_is_made_anew(lab: Lab) -> None:
+    """A takeover takes its VM out of the inventory as this node last saw that."""
+    (node,) = lab.copies("web")
+    key, writer = keys.inventory(node), lab.cluster.loops(node).writer
+    older = lab.record(key)
+    by_hand.destroy(lab.cluster, "web")
+    lab.until_recorded("web")
+    lab.world.run_for(10.0)
+    lab.world.call(node, lambda _: writer.commit(puts={key: older}))
+    lab.world.run_for(1.0)
+    assert (len(load(Inventory, older).strays), load(Inventory, lab.record(key)).strays) == (1, ())
