@@ -34,6 +34,12 @@ def counts_on(proof: Any, node: str, vm: str) -> None:
     proof.until(lambda: (ticks(proof, node, vm)[-1:] or [0])[0] >= seen[0] + 3, f"{vm} counts on {node}")
 
 
+def prepare_by_hand(proof: Any, target: str) -> None:
+    """A host's libvirt gets the key to Ceph with its first guest, and `virsh` can bring none before."""
+    proof.run("first", target)
+    proof.end("first")
+
+
 def by_hand(proof: Any, vm: str, target: str) -> tuple[str, ...]:
     """The words for `virsh` with which a person migrates it there."""
     there = proof.nodes[target].host.address.ip

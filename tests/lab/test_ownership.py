@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -133,6 +134,7 @@ def test_a_store_from_the_middle_of_a_migration_neither_ends_nor_resumes_the_gue
 
 def test_a_guest_that_a_person_migrates_is_taken_over_where_it_runs(proof: Any) -> None:
     source, target = proof.workers()
+    moving.prepare_by_hand(proof, target)
     proof.run("carried", source)
     before = proof.last("carried")
     proof.steady("carried")
@@ -142,6 +144,58 @@ def test_a_guest_that_a_person_migrates_is_taken_over_where_it_runs(proof: Any) 
     assert proof.homes("carried") == [target]
     assert proof.count("carried")["carried"].number == before.number
     proof.retire("carried")
+
+
+def test_a_guest_that_is_moved_to_a_host_without_its_daemon_is_neither_stopped_nor_forgotten(proof) -> None:
+    source, target = proof.workers()
+    moving.prepare_by_hand(proof, target)
+    proof.run("hidden", source)
+    proof.steady("hidden")
+    proof.nodes[target].stop_vcld()
+    with proof.lab.audit.handing_over("hidden.data"):
+        proof.nodes[source].virsh(*moving.by_hand(proof, "hidden", target))
+    asked, pids = proof.nodes[source], proof.pids("hidden")
+
+    def shows(phase: str) -> bool:
+        status = asked.ask("get", "vm", "hidden")["status"]
+        return status["phase"] == phase and f"it may run on {target}, not heard since" in status["message"]
+
+    proof.until(lambda: shows("Unknown"), "it says where it may run")
+    for words, phase in (
+        (("stop",), "Unknown"),
+        (("start",), "Unknown"),
+        (("delete", "--no-wait", "vm"), "Terminating"),
+    ):
+        asked.vcl(*words, "hidden")
+        time.sleep(LONG / 2)
+        assert shows(phase)
+        assert proof.pids("hidden") == pids
+    proof.nodes[target].start_vcld()
+    proof.until(lambda: asked.ask("get", "vm", "hidden") is None, "it is found, ended and forgotten")
+    proof.written_in_turn("hidden", copies=0)
+    proof.lab.storage.remove("hidden.data")
+
+
+def test_a_migration_that_loses_its_guest_to_a_persons_starts_no_second_copy(proof: Any) -> None:
+    source, target = proof.workers()
+    third = proof.master()
+    moving.prepare_by_hand(proof, third)
+    proof.run("taken", source, boot=moving.FULL)
+    proof.steady("taken")
+    before, asked = proof.last("taken"), proof.nodes[source]
+    moving.hurry(proof, source, "taken", rate=1)
+    with proof.lab.audit.handing_over("taken.data"), ThreadPoolExecutor(1) as person:
+        moved = person.submit(asked.virsh, *moving.by_hand(proof, "taken", third))
+        proof.until(lambda: third in proof.homes("taken"), "it is on its way")
+        asked.vcl("migrate", "taken", "--to", target)
+        proof.until(lambda: moving.migration(proof, "taken")["status"]["phase"] == "Running", "vcl's begins")
+        moving.hurry(proof, source, "taken")
+        moved.result()
+    assert moving.over(proof, "taken") == "Failed"
+    assert "another migration has taken it" in str(moving.migration(proof, "taken"))
+    proof.until(lambda: claimed(proof, "taken") == third, f"{third} has taken it over")
+    assert proof.count("taken")["taken"].number == before.number
+    proof.retire("taken")
 
 
 def claimed(proof: Any, vm: str) -> str:
