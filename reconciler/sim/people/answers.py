@@ -10,6 +10,7 @@ from reconciler.loops.reports.cluster import view_of
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
+from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import Claim, Event, SpecRecord, load
 from reconciler.resources.status import MasterStatus, VmNodeStatus
 from reconciler.sim.guests.guests import Arrival, Life
@@ -129,9 +130,16 @@ class Answers:
         return value is not None and not load(SpecRecord, value).metadata.deletion_timestamp
 
     def _shares_an_image(self, vm: str) -> bool:
-        """Whether they have written one image's name into this manifest and into another."""
-        items = self._cluster.world.storage.cluster.list(keys.spec(Kind.VIRTUAL_MACHINE, "")).items
-        records = [load(SpecRecord, item.value) for item in items]
+        """Whether they have written an image's name into this manifest that is in another, or that vcl has
+        chosen for another VM."""
+        listed = self._cluster.world.storage.cluster.list
+        records = [load(SpecRecord, item.value) for item in listed(keys.spec(Kind.VIRTUAL_MACHINE, "")).items]
+        chosen = {
+            load(DiskPlace, item.value).image
+            for each in records
+            if each.metadata.name != vm
+            for item in listed(keys.places(each.metadata.uid)).items
+        }
         images = {
             each.metadata.name: {
                 disk.get("image") or f"{each.metadata.name}.{disk['name']}"
@@ -140,7 +148,7 @@ class Answers:
             for each in records
         }
         mine = images.pop(vm, set())
-        return self._is_there(vm) and any(mine & theirs for theirs in images.values())
+        return self._is_there(vm) and any(mine & theirs for theirs in (chosen, *images.values()))
 
     def _outlives(self, vm: str) -> bool:
         """Whether an earlier VM runs under the name of one that they have removed: vcl never ends that, and
