@@ -20,7 +20,7 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, ClaimPhase, Event, SpecRecord, dump, load
 from reconciler.resources.status import Phase, VmNodeStatus
 from reconciler.resources.transactions import Put, Txn
-from reconciler.sim.guests.guests import Guest, Life
+from reconciler.sim.guests.guests import Faults, Guest, Life
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete
 from reconciler.sim.site.ceph import SiteCeph
@@ -267,11 +267,14 @@ def test_a_file_to_which_a_guest_without_a_record_writes_is_nobody_elses(world: 
     said = load(Inventory, lab.record(keys.inventory("r2")))
     stray = Stray(name="lost", uid="u", cluster_uid="c", node="r2", images=(path,))
     put = Put(key=keys.inventory("r2"), value=dump(replace(said, strays=(stray,))))
+    hypervisor = lab.cluster.loops("r2").ports.controllers["dummy"].hypervisor
+    hypervisor.faults = Faults(unavailable=("inventory",))
     world.storage.cluster.apply(Txn(id="lost", puts=(put,)))
     lab.save("next", vm("next", "files"))
     refused = "VM lost writes to it on node r2, as that node says, without a record"
     world.run_until(lambda: (s := lab.status("next")) is not None and refused in s.message, 20.0, "it waits")
     assert lab.copies("next") == {}
+    hypervisor.faults = Faults()
     lab.until_recorded("next")  # r2 has looked again, and there is no such guest
 
 
