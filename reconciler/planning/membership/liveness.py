@@ -109,10 +109,12 @@ def patience_with(sight: Sight, timers: Timers) -> float | None:
 
 
 def _has_stopped(sight: Sight) -> bool:
-    """Whether the last that is known of its daemon is its orderly end; a heartbeat of a later session is of
-    the next one."""
-    lease, heartbeat = sight.lease, sight.heartbeat
-    return lease is not None and lease.stopped and (heartbeat is None or heartbeat.session <= lease.session)
+    """Whether the last that is known of its daemon is its orderly end. A heartbeat of a later session is of
+    the next one, and so is one from before any copy of the store: that speaks in the last session's name."""
+    lease, beat = sight.lease, sight.heartbeat
+    if lease is None or not lease.stopped:
+        return False
+    return beat is None or (beat.session <= lease.session and bool(beat.revision or beat.health.store))
 
 
 def renews(sight: Sight, timers: Timers) -> bool:

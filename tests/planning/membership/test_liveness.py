@@ -113,6 +113,16 @@ def test_a_node_that_is_heard_again_counts_before_its_new_lease_is_read() -> Non
     assert seen("r1", [Sight(name="r1", rank=0), back], TIMERS) == ("r1", "r2")
 
 
+def test_a_daemon_that_waits_for_the_store_is_heard_though_the_last_one_said_that_it_ends() -> None:
+    health = NodeHealth(store=False, problems=("it waits",))
+    beat = Heartbeat(node="r2", session=1, boot_id="b", sequence=10**9, health=health)
+    found = judge("r1", sight(heard=0.2, heartbeat=beat, lease=lease(stopped=True)), TIMERS)
+    assert (found.standing, found.reason) == (
+        Standing.DEGRADED,
+        "its lease says that it has stopped; it waits",
+    )
+
+
 def test_a_host_whose_daemon_has_just_connected_is_not_taken_for_silent() -> None:
     back = sight(heard=30.0, lease=lease(), lease_age=30.0, connected=0.1)
     assert judge("r1", back, TIMERS).standing is Standing.DEGRADED

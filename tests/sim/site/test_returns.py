@@ -26,3 +26,18 @@ def test_a_host_with_many_vms_comes_back_though_a_look_at_one_of_them_is_always_
         world.storage.heal("r3")
         world.run_until(lambda: site.record("r3") is None, 30.0, "it takes work again")
         assert not site.ceph.bars("r3")
+
+
+def test_a_host_is_let_in_whose_daemon_was_stopped_in_the_middle_of_its_fencing() -> None:
+    with World(seed=3) as world:
+        site = Site(world).started()
+        host = site.owner()
+        site.ceph.blocklist.hang = True
+        site.vanish(host)
+        world.run_until(lambda: site.record(host) is not None, 30.0, "its fencing has begun")
+        site.awake(host)
+        world.node(host).stop()
+        site.ceph.blocklist.hang = False
+        world.run_until(lambda: site.ceph.bars(host), 60.0, "it is fenced")
+        world.node(host).start()
+        world.run_until(lambda: site.record(host) is None, 60.0, "it takes work again")
