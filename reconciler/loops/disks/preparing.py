@@ -40,7 +40,7 @@ from reconciler.ports.snapshots import SnapshotPool
 from reconciler.resources import keys
 from reconciler.resources.devices import device_key
 from reconciler.resources.domains import AttachedDisk, Definition, StartRequest
-from reconciler.resources.errors import AlreadyExists, ImageMissing
+from reconciler.resources.errors import AlreadyExists, DiskInQuestion, ImageInUse, ImageMissing
 from reconciler.resources.images import CloneOf, Holder, ImageInfo, RbdIdentity, RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
@@ -94,9 +94,10 @@ class DiskWork:
         self._quiet = Quiet(context)
         self._templates = Templates(context)
 
-    async def look(self, record: SpecRecord, vm: VirtualMachineSpec) -> Look:
+    async def look(self, record: SpecRecord, vm: VirtualMachineSpec, *, runs: bool = False) -> Look:
         """What the disks need and, when they need nothing, the VM's final definition, with the devices of the
-        host that it gets. Changes nothing but what the store knows of clones.
+        host that it gets. Changes nothing but what the store knows of clones. `runs`: its guest has them
+        already, so none is refused for what else it is.
 
         Raises DiskError, StartFailed, ControllerError.
         """
@@ -106,7 +107,7 @@ class DiskWork:
         devices = await given(self._context, name, vm)
         planned = await self._plans(record, vm)
         attachments = [_attachment(item) for item in planned]
-        refuse_twice(attachments)
+        refuse_twice(() if runs else attachments)
         identities = set(self.names(vm, name))
         missing = tuple(p.disk.name for p in planned if not isinstance(p.action, Use))
         for item in planned:
@@ -114,7 +115,8 @@ class DiskWork:
                 if item.template is not None and item.template.held:
                     identities.add(item.template.identity)
             elif not item.disk.read_only:
-                await self._templates.refuse(item.disk, (item.pool, item.image), item.action.info)
+                if not runs:
+                    await self._templates.refuse(item.disk, (item.pool, item.image), item.action.info)
                 await record_layers(self._context, item.pool)
                 identities.update(_names_of(item.action.info))
         notes = tuple(p.action.note for p in planned if isinstance(p.action, Use) and p.action.note)
@@ -126,7 +128,7 @@ class DiskWork:
         identities.update(device_key(self._context.node, each) for each in (*devices, *definition.devices))
         foreign = await self._foreign_writable(definition, planned)
         own = (Attachment(what="a disk of domainXML", image=i, writes=True) for i in foreign.values())
-        refuse_twice((*attachments, *own))
+        refuse_twice(() if runs else (*attachments, *own))
         identities.update(foreign.values())
         held = tuple(sorted(await with_former(self._context, identities)))
         files = tuple(path for path in written_by_xml(vm) if path in foreign and is_file(foreign[path]))
@@ -185,6 +187,16 @@ class DiskWork:
         if info.backing is None or RbdName.parse(info.backing) is not None:
             return ""
         return await self._backend(pool).identify(info.backing, timeout=self._context.deadlines.disk)
+
+    async def is_settled(self, record: SpecRecord, disk: Disk) -> bool:
+        """Whether nobody has to say first which image it is, or to mend the manifest. Raises DiskError."""
+        if self._place(record.metadata.name, disk)[0] not in self._context.pools.all():
+            return False
+        try:
+            await self._plan(record, disk)
+        except (DiskInQuestion, ImageInUse, ImageMissing):
+            return False
+        return True
 
     async def need_of(self, record: SpecRecord, disk: Disk) -> Need:
         """What one disk needs that is to be attached to the running VM. Raises DiskError."""

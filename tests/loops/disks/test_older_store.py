@@ -9,7 +9,8 @@ import pytest
 from reconciler.loops.manifests.apply import Manifests
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import SpecRecord, load
+from reconciler.resources.records import Claim, SpecRecord, load
+from reconciler.resources.status import Phase
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.verbs import ask_where_it_is
@@ -350,3 +351,29 @@ def test_a_guest_is_taken_over_though_the_older_store_has_its_disk_elsewhere(peo
     assert people.home("web")
     people.delete("web", purge=False)
     assert people.disks("web") == ()
+
+
+TEMPLATE = "apiVersion: vcl/v1\nkind: Image\nmetadata: {name: base}\nspec: {pool: files, image: db.root}\n"
+
+
+@pytest.mark.parametrize(
+    "edits",
+    [
+        {"base": TEMPLATE},
+        {"db": vm("db", ROOT, "{name: data, size: 1Gi, pool: flies}")},
+        {"same": pool("same", "/files"), "db": vm("db", ROOT, "{name: data, pool: same, image: db.root}")},
+    ],
+    ids=["its disk is a template", "a pool that is not there", "one image twice"],
+)
+def test_what_would_refuse_a_start_does_not_keep_a_guest_from_being_taken_over(
+    people: People, edits: dict[str, str]
+) -> None:
+    backup = people.world.storage.cluster.backup()
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    edit_while_all_are_off(people, **edits)
+    people.put_back(backup)
+    assert people.status("db").phase is Phase.RUNNING
+    assert people.stored(keys.place(load(Claim, people.stored(keys.claim("db"))).uid, "root"))
+    people.delete("db", purge=False)
+    assert people.disks("db") == ()

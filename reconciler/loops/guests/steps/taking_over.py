@@ -20,12 +20,11 @@ from reconciler.ports.controller import Adopter
 from reconciler.resources import keys
 from reconciler.resources.devices import device_key, images_in
 from reconciler.resources.domains import Definition, Observed
-from reconciler.resources.errors import ConflictError, DiskInQuestion, ImageMissing
+from reconciler.resources.errors import ConflictError
 from reconciler.resources.images import is_network_client
 from reconciler.resources.inventories import Inventory
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, ClaimPhase, EventType, Pin, Session, SpecRecord, dump
-from reconciler.resources.virtualmachine import Disk
 
 
 async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClients, job: Job) -> None:
@@ -36,16 +35,16 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     # What has become of its disks in the manifest since is asked about before its next start.
     vm = context.views.started_with(job.name, job.view.wanted.uid) or job.vm
     assert vm is not None
-    settled = [disk for disk in vm.disks if await _is_settled(disks, record, disk)]
+    settled = [disk for disk in vm.disks if await disks.is_settled(record, disk)]
     vm = replace(vm, host_devices=(), disks=tuple(settled))
     # Its mark keeps the generation that it was started with: what has changed since is still to come to it.
     started = replace(record, metadata=replace(record.metadata, generation=domain.generation))
-    look = await disks.look(started, vm)
+    look = await disks.look(started, vm, runs=True)
     has = await holdings(context, job, look.prepared.identities)
     if look.definition is None:
         # Disks that its manifest has got since, or that are to grow, wait for the next start.
         there = tuple(disk for disk in vm.disks if disk.name not in look.prepared.missing)
-        look = await disks.look(started, replace(vm, disks=there))
+        look = await disks.look(started, replace(vm, disks=there), runs=True)
     writers = await clients.sole(job.name, images_in(has), _addresses(context))
     await _mark(context, job, look.definition)
     claim = _claim(context, job, has, (*domain.clients, *writers))
@@ -72,15 +71,6 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     context.event(
         EventType.NORMAL, Kind.VIRTUAL_MACHINE, job.name, "Adopted", "found it running and took it over"
     )
-
-
-async def _is_settled(disks: DiskWork, record: SpecRecord, disk: Disk) -> bool:
-    """Whether nobody has to say first which image it is. The guest is looked after all the same."""
-    try:
-        await disks.need_of(record, disk)
-    except (DiskInQuestion, ImageMissing):
-        return False
-    return True
 
 
 async def holdings(context: NodeContext, job: Job, wanted: tuple[str, ...]) -> tuple[str, ...]:
