@@ -44,8 +44,12 @@ class DummyGuest:
         return len(guest.disks)
 
     async def thaw(self, name: str, *, timeout: float) -> None:
-        """See GuestFreezer. It hears the power button again."""
-        guest = replace(await self._answers("thaw", name, timeout), frozen=False)
+        """See GuestFreezer. It hears the power button again. Of one that did not stand still nothing is
+        told: whoever thaws it at each event would never rest."""
+        guest = await self._answers("thaw", name, timeout)
+        if not guest.frozen:
+            return
+        guest = replace(guest, frozen=False)
         now, faults = self._hypervisor.now(), self._hypervisor.faults.of(name)
         self._hypervisor.put(press_power(guest, now, faults) if guest.pressed else guest, "thawed")
 

@@ -81,6 +81,7 @@ from reconciler.sim.world.links.transport import SimTransport
 
 SWITCH_SECONDS = 2.0
 GIB = 1 << 30
+_Entered = tuple[Begun, Trust, StoreCache]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -275,15 +276,18 @@ class SimCluster:
 
         accept, host.accepts = host.accepts, False
 
-        async def attempt() -> tuple[Begun, Trust]:
+        async def attempt() -> _Entered:
             if may:
                 self._let_in(ports.address)
             after = host.seen.session if host.seen is not None else 0
             begun = await begin(ports.store, identity, ports.clock, ports.ids, after=after)
-            return begun, await trust(ports.store, host.seen, begun, accept=accept)
+            trusted = await trust(ports.store, host.seen, begun, accept=accept)
+            cache = StoreCache(ports.store)
+            await cache.step(0.0)
+            return begun, trusted, cache
 
         try:
-            begun, trusted = await self._begun(ports, host, keeper, attempt)
+            begun, trusted, cache = await self._begun(ports, host, keeper, attempt)
         except InvalidInput as error:
             host.refused = str(error)
             ports.log(f"does not start: {error.message}")
@@ -292,8 +296,6 @@ class SimCluster:
         if trusted.frozen and host.seen is not None:
             ports.log(f"frozen: {trusted.frozen}")
             host.seen = replace(host.seen, doubted=True, session=begun.session)
-        cache = StoreCache(ports.store)
-        await patiently(lambda: cache.step(0.0), "reading the store")
         over = asyncio.Event()
         loops = host.running = self._assemble((ports, keeper), host, identity, begun, cache, trusted, over)
         supervisor = Supervisor(ports.clock, ports.ids)
@@ -306,12 +308,12 @@ class SimCluster:
         ports: NodePorts,
         host: Host,
         keeper: OrderKeeper,
-        attempt: Callable[[], Awaitable[tuple[Begun, Trust]]],
-    ) -> tuple[Begun, Trust]:
+        attempt: Callable[[], Awaitable[_Entered]],
+    ) -> _Entered:
         """A session, once the store answers."""
         last, now, barred = host.last_run, _run_of(ports, host), False
 
-        async def asking() -> tuple[Begun, Trust]:
+        async def asking() -> _Entered:
             nonlocal barred
             try:
                 return await attempt()
