@@ -59,12 +59,15 @@ class NodeReporter:
 
     async def run(self) -> None:
         """Report for ever."""
+        told = ""
         while True:
             ready = False
             try:
-                ready = await self.step()
+                ready, told = await self.step(), ""
             except StoreError as error:
-                log.warning("node %s: its status is not written: %s", self._context.node, error)
+                if str(error) != told:
+                    log.warning("node %s: its status is not written: %s", self._context.node, error)
+                told = str(error)
             await asyncio.sleep(INTERVAL if ready else UNREADY_INTERVAL)
 
     async def step(self) -> bool:

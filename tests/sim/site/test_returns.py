@@ -41,3 +41,15 @@ def test_a_host_is_let_in_whose_daemon_was_stopped_in_the_middle_of_its_fencing(
         world.run_until(lambda: site.ceph.bars(host), 60.0, "it is fenced")
         world.node(host).start()
         world.run_until(lambda: site.record(host) is None, 60.0, "it takes work again")
+
+
+def test_a_fenced_host_that_stays_out_says_once_that_its_status_is_not_written() -> None:
+    with World(seed=3) as world:
+        site = Site(world).started()
+        host = site.owner()
+        site.vanish(host)
+        assert site.failed_over_from(host)
+        site.ceph.blocklist.hang = True
+        site.awake(host)
+        world.run_for(60.0)
+        assert sum("its status is not written: this host" in line.text for line in world.log.lines) == 1
