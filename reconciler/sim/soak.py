@@ -31,6 +31,7 @@ from reconciler.sim.people.keepers import Keepers
 from reconciler.sim.people.storekeepers import Storekeepers
 from reconciler.sim.people.technicians import Technicians
 from reconciler.sim.people.users import VMS, Users
+from reconciler.sim.scenarios.ambushes import Ambushes
 from reconciler.sim.scenarios.expect import acting, differing, running, stored
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.scenario import readable
@@ -61,6 +62,7 @@ KINDS = {
     "stores": "older stores are put back",
     "snapshots": "with --fencing: snapshots are taken, and VMs go back to them",
     "restores": "with --fencing: VMs are backed up, and restored",
+    "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
 
@@ -90,6 +92,7 @@ class Plan:
     stores: bool = False
     snapshots: bool = False
     restores: bool = False
+    ambushes: bool = False
 
     def __str__(self) -> str:
         flags = [f" --{kind}" for kind in ("stutter", *KINDS) if getattr(self, kind)]
@@ -119,7 +122,7 @@ class Outcome:
     """What happened in a run. `virtual`: seconds; `well_after`: until all was well after the faults;
     `fencings`: hosts shut out of Ceph; `writes`: of guests; `moved`: migrations that succeeded;
     `acknowledged`: applies that a user was told had succeeded; `replaced`: machines;
-    `put_back`: stores; `restored`: images that were made of backups."""
+    `put_back`: stores; `restored`: images that were made of backups; `ambushes`: that sprang."""
 
     virtual: float
     well_after: float
@@ -133,6 +136,7 @@ class Outcome:
     replaced: int = 0
     put_back: int = 0
     restored: int = 0
+    ambushes: int = 0
 
 
 def soak(plan: Plan, parse: ParseFile, people: PeopleFencer | None = None) -> Outcome:
@@ -192,6 +196,9 @@ class _Run:
             self._storekeepers.begin(agenda, plan.pace)
         if self._site is not None:
             Monitors(self._site, plan.seed).begin(agenda)
+        ambushes = Ambushes(world, agenda, plan.seed)
+        if plan.ambushes:
+            ambushes.begin(plan.pace)
         agenda.play(world.schedule)
         world.run_for(agenda.ends + 0.001)
         well_after = self._wait(FENCED_WELL_WITHIN if plan.fencing else WELL_WITHIN, self._trouble)
@@ -214,6 +221,7 @@ class _Run:
             replaced=self._technicians.replaced,
             put_back=self._storekeepers.put_back,
             restored=self._site.restored if self._site is not None else 0,
+            ambushes=ambushes.sprung,
         )
 
     def _undisturbed(self) -> None:
@@ -245,6 +253,8 @@ class _Run:
             known = loops.membership.bearing.master if loops is not None else "not running"
             if known != epoch.holder:
                 return f"{name} takes {known or 'nobody'} for the master"
+            if stored(cluster, keys.fence(cluster.hosts[name].node)) is not None:
+                return f"{name} is still fenced"
         found = {path: names for path, names in differing(cluster).items() if path != IMAGE_FILE}
         if found:
             return "; ".join(f"{path} differs on {' '.join(names)}" for path, names in found.items())

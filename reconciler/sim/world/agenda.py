@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterator
+from functools import partial
 from random import Random
 
 from reconciler.sim.world.schedule import Schedule
@@ -21,6 +22,7 @@ class Agenda:
         self._seconds = seconds
         self._moved = None if only is None else _closer([*sorted(only), seconds], gap)
         self._acts: list[tuple[float, Random, float, Callable[[], object]]] = []
+        self._kinds: list[tuple[Random, float, Callable[[], object]]] = []
         self.ends = seconds if self._moved is None else self._moved[seconds]
         self.drawn: set[float] = set()
 
@@ -37,6 +39,12 @@ class Agenda:
     def now_and_then(self, random: Random, every: float, act: Callable[[], object]) -> None:
         """`act`, which draws from `random`, is to happen `every` seconds on the average."""
         self._acts += [(at, random, random.random(), act) for at in self.moments(random, 1 / every)]
+        self._kinds.append((random, every, act))
+
+    def any_act(self, dice: Random) -> Callable[[], object]:
+        """One more of those that happen now and then, each as likely as it is frequent."""
+        ((random, _, act),) = dice.choices(self._kinds, [1 / every for _, every, _ in self._kinds])
+        return partial(_happen, random, dice.random(), act)
 
     def play(self, schedule: Schedule) -> None:
         """Let them happen, counted from now."""

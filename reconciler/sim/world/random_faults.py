@@ -43,6 +43,11 @@ _Episode = list[tuple[float, str]]
 _Kind = Callable[[Random, Sequence[str], float], _Episode]
 
 
+def of_one_host(random: Random, node: str, lasts: float) -> _Episode:
+    """A fault of this host and its end: after how many seconds, and which line."""
+    return random.choice((_gone, _store, _pause, _power, _daemon))(random, (node,), lasts)
+
+
 def _one(random: Random, nodes: Sequence[str]) -> str:
     return random.choice(list(nodes))
 
