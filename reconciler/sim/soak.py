@@ -34,6 +34,7 @@ from reconciler.sim.people.users import VMS, Users
 from reconciler.sim.scenarios.ambushes import Ambushes
 from reconciler.sim.scenarios.expect import acting, differing, running, stored
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
+from reconciler.sim.scenarios.leftovers import leftovers
 from reconciler.sim.scenarios.scenario import readable
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.site.ceph import SiteCeph
@@ -253,8 +254,6 @@ class _Run:
             known = loops.membership.bearing.master if loops is not None else "not running"
             if known != epoch.holder:
                 return f"{name} takes {known or 'nobody'} for the master"
-            if stored(cluster, keys.fence(cluster.hosts[name].node)) is not None:
-                return f"{name} is still fenced"
         found = {path: names for path, names in differing(cluster).items() if path != IMAGE_FILE}
         if found:
             return "; ".join(f"{path} differs on {' '.join(names)}" for path, names in found.items())
@@ -282,7 +281,7 @@ class _Run:
             status = load(VmNodeStatus, value) if value is not None else None
             if status is None or status.phase is not Phase.RUNNING or status.node != binding.node:
                 return f"vm {vm} runs on {binding.node}, and its status is {status}"
-        return ""
+        return next(leftovers(self._cluster, views), "")
 
     def _best(self) -> str:
         loops = self._cluster.loops(_epoch(self._cluster).holder)

@@ -1,0 +1,28 @@
+"""What must be gone once a cluster has healed: whatever was broken off is finished or undone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from reconciler.loops.store.views import Views
+from reconciler.resources import keys
+from reconciler.resources.records import Claim, DiskClaim
+from reconciler.sim.guests.guests import Life
+from reconciler.sim.site.cluster import SimCluster
+
+
+def leftovers(cluster: SimCluster, views: Views) -> Iterator[str]:
+    """Each in words. `views`: of a node that has the store as it is."""
+    for name, host in sorted(cluster.hosts.items()):
+        if views.exists(keys.fence(host.node)):
+            yield f"{name} is still fenced"
+        for guest in cluster.guests(name):
+            if guest.life is Life.ALIVE and guest.frozen:
+                yield f"the file systems of {guest.name} on {name} stand still"
+    claims = views.records(keys.CLAIMS, Claim)
+    for vm, claim in claims.items():
+        if claim.migration is not None or claim.plugging is not None:
+            yield f"vm {vm} is still being migrated, or given a disk"
+    for image, holder in views.records(keys.DISKS, DiskClaim).items():
+        if image not in claims.get(holder.vm, Claim()).disks or holder.operation:
+            yield f"{image} is held for {holder.operation or holder.vm}, and no claim has it"
