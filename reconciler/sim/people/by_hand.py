@@ -13,11 +13,13 @@ STEP = 0.05
 """Seconds between looks whether what a guest has sent has arrived."""
 
 
-def migrate(cluster: SimCluster, name: str, target: str, *, said: ExitReason = ExitReason.MIGRATED) -> Guest:
+def migrate(
+    cluster: SimCluster, name: str, target: str, *, said: ExitReason = ExitReason.MIGRATED, takes: float = 0.0
+) -> Guest:
     """`virsh migrate --live`, or virt-manager's "Migrate...": the running guest goes on at the target whole,
     with vcl's metadata, as soon as its last write has arrived. `target`: one outside of the cluster when it
-    is empty; `said`: what the source's hypervisor tells of its end there. Raises ValueError when nobody runs
-    it, or the target cannot."""
+    is empty; `said`: what the source's hypervisor tells of its end there; `takes`: seconds of copying, for
+    which it stands still on both hosts. Raises ValueError when nobody runs it, or the target cannot."""
     found = _alive(cluster, name)
     if len(found) != 1 or found[0][0] == target:
         raise ValueError(f"{name} runs on {[host for host, _ in found]}")
@@ -27,39 +29,57 @@ def migrate(cluster: SimCluster, name: str, target: str, *, said: ExitReason = E
     # Another try to get it there, also one of vcl's, had a process of its own.
     copy = replace(guest, incarnation=f"{guest.incarnation}>{target}@{cluster.world.now:g}")
     held, arriving = replace(guest, pause=PauseReason.MIGRATION), replace(copy, pause=PauseReason.STARTING)
+    later = cluster.world.schedule.call_later
     put(cluster, source, held)
     if target:
         put(cluster, target, arriving)
 
+    def connect() -> None:
+        """Its process is up there, and has the images open: libvirt calls the pause a migration's."""
+        nonlocal arriving
+        if target and arriving in cluster.guests(target):
+            if cluster.site is not None and cluster.site.opens(target, copy):
+                give_up()
+            else:
+                put(cluster, target, arriving := replace(copy, pause=PauseReason.MIGRATION))
+        later(takes, complete)
+
     def complete() -> None:
         """Unless a host has died, or somebody has let it go on, or ended what arrives."""
-        if held not in cluster.guests(source):
+        if not _is_there(cluster, source, held):
             give_up()
             return
-        if target and arriving not in cluster.guests(target):
-            put(cluster, source, guest)
+        if target and not _is_there(cluster, target, arriving):
+            _let_run(cluster, source, held)
             return
         if cluster.site is not None and cluster.site.sent(source, guest):
-            cluster.world.schedule.call_later(STEP, complete)
+            later(STEP, complete)
             return
         if cluster.site is not None and target:
-            if cluster.site.opens(target, copy):
-                put(cluster, source, guest)
-                give_up()
-                return
             cluster.site.moved(guest, copy)
             for qemu in cluster.site.qemus:
                 qemu.unrecorded |= qemu.incarnation == copy.incarnation
         if target:
-            put(cluster, target, copy)
+            _let_run(cluster, target, arriving)
         put(cluster, source, end(guest, said))
 
     def give_up() -> None:
-        if target and arriving in cluster.guests(target):
+        if target and _is_there(cluster, target, arriving):
             put(cluster, target, end(arriving, ExitReason.DESTROYED))
 
-    cluster.world.schedule.call_later(STEP, complete)
+    later(STEP, connect)
     return copy
+
+
+def _is_there(cluster: SimCluster, host: str, guest: Guest) -> bool:
+    """Whether that run still stands as it stood, whatever mark it has got."""
+    same = (it for it in cluster.guests(host) if it.incarnation == guest.incarnation)
+    return any(it.life is Life.ALIVE and it.pause is guest.pause for it in same)
+
+
+def _let_run(cluster: SimCluster, host: str, guest: Guest) -> None:
+    now = next(it for it in cluster.guests(host) if it.incarnation == guest.incarnation)
+    put(cluster, host, replace(now, pause=PauseReason.NONE))
 
 
 def resume(cluster: SimCluster, name: str) -> None:

@@ -84,7 +84,7 @@ class Movers:
         if not world.node(target).on or self._is_shut_out(vm):
             return
         try:
-            by_hand.migrate(self._cluster, vm, target)
+            by_hand.migrate(self._cluster, vm, target, takes=self._random.choice((0.0, 0.0, 0.5, 4.0)))
         except ValueError as error:
             world.say(f"virsh migrate {vm} to {target}: {error}")
         else:
