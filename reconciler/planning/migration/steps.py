@@ -6,7 +6,8 @@ Invariants (SAFETY rules 5 and 17):
   does not know. So while the source exists it wins, and the target's copy is ended.
 * The source calls at most once: `called` and the phase are written against each other's revisions.
   If it has not called, what is paused on it is another migration's doing, and stays so; unless it runs
-  there, a guest that runs on the target got there otherwise, and goes on.
+  there, a guest that runs on the target got there otherwise, and goes on. So does one whose run on the source
+  has ended by a migration, whatever became of the call: vcl's own copy would not run.
 * Both hosts are looked at after the source is done: a look counts only if it names the phase Resolving.
 * A claim with two nodes is emptied only with proof for both. What is not known is waited for. That neither
   has the guest says nothing of a third host, to which a person may have moved it meanwhile.
@@ -380,7 +381,9 @@ def _resolve(
         )
     outdated, called = facts.record.outdated, source is not None and source.called
     moved = source is not None and not called and here is not Look.RUNNING
-    left = _left_over(moving, here, there, heard=_heard(facts), foreign=outdated or moved)
+    went = source is not None and here is Look.ABSENT and source.exit == ExitReason.MIGRATED
+    foreign = outdated or moved or (went and there is Look.RUNNING)
+    left = _left_over(moving, here, there, heard=_heard(facts), foreign=foreign)
     if left:
         ordered = set(left) <= set(facts.record.ends)
         words = f"waiting for the copy on node {' and node '.join(left)} to be ended"

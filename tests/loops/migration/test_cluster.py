@@ -509,6 +509,24 @@ def test_a_guest_that_is_on_the_target_before_its_migration_begins_goes_on_there
     assert [client.split(":")[0] for client in lab.claim().clients] == ["dummy", f"10.0.0.{lab.target[1]}"]
 
 
+def test_a_guest_that_a_person_takes_to_the_target_after_the_call_has_failed_goes_on_there(lab: Lab) -> None:
+    """The migration stays open because the target's vcld is off, and they have lost patience."""
+    lab.cluster.wire.breaks["web"] = Stage.CONNECT
+    lab.migrate()
+    lab.world.run_until(lambda: lab.world.log.said("it is handed over"), 10.0, "the call is made")
+    lab.world.node(lab.target).stop()
+    lab.world.run_for(5.0)
+    guest = by_hand.migrate(lab.cluster, "web", lab.target)
+    lab.world.run_for(5.0)
+    lab.world.node(lab.target).start()
+    lab.until_ended()
+    lab.until_counting()
+    assert [(it.incarnation, it.life) for it in lab.cluster.guests(lab.target)] == [
+        (guest.incarnation, Life.ALIVE)
+    ]
+    assert lab.claim().node == lab.target
+
+
 def test_a_migration_that_never_began_does_not_resume_what_another_one_has_left_paused(lab: Lab) -> None:
     """That one was made by hand, and the guest may run where it went."""
     (guest,) = lab.cluster.guests(lab.source)
