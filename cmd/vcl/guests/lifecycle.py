@@ -110,11 +110,18 @@ def _awaited(client: Client, verb: Verb, goals: Mapping[str, Goal], until: float
     for name, error in wait_for_all(client, VM, goals, until, progress):
         progress.end(f"{VM.singular}/{name}")
         if error is None:
-            print(f"{VM.singular}/{name} {'deleted' if goals[name] is is_gone else verb.done}", flush=True)
+            print(f"{VM.singular}/{name} {_done(client, verb, name, goals[name])}", flush=True)
         else:
             complain(error)
             well = False
     return well
+
+
+def _done(client: Client, verb: Verb, name: str, goal: Goal) -> str:
+    """What to say of a VM that has reached its goal."""
+    if goal is is_gone:
+        return "deleted"
+    return "stopped" if verb.name == "retry" and phase_is("Stopped")(look(client, VM, name)) else verb.done
 
 
 def _ask(client: Client, verb: Verb, name: str, how: How) -> tuple[Goal, str]:

@@ -6,7 +6,7 @@ import typer
 
 from vcl.guests.lifecycle import Everything, How, Names, Selector, Timeout, Verb, Wait, Which, perform
 
-VERB = Verb(name="retry", asked="retrying", done="running", phases=("Running",))
+VERB = Verb(name="retry", asked="retrying", done="running", phases=("Running", "Stopped"))
 
 
 def run(
@@ -20,7 +20,8 @@ def run(
     """Forget failures and try again now.
 
     vcl waits longer after every failed start; this begins anew, at once. Of a guest that has left by
-    `virsh migrate` and was not found, it is also your word that it runs nowhere.
+    `virsh migrate` and was not found, it is also your word that it runs nowhere. It starts no VM that is
+    to stay off: --wait returns when that is Stopped.
 
     \b
     Example:

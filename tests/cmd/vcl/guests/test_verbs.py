@@ -108,6 +108,14 @@ def test_a_retry_of_a_vm_that_is_being_deleted_waits_until_it_is_gone(vcl: Any, 
     assert (result.code, result.out) == (0, "virtualmachine/old retrying\nvirtualmachine/old deleted\n")
 
 
+def test_a_retry_of_a_vm_that_is_to_stay_off_waits_until_it_is_stopped(vcl: Any, api: Any) -> None:
+    api.add(vm("moved", "Unknown"))
+    assert vcl("retry", "moved", "--wait", "--timeout=0.2s").code == 1
+    api.on_get = lambda kind, name: api.objects[kind, name]["status"].update(phase="Stopped")
+    result = vcl("retry", "moved", "--wait", "--timeout=5s")
+    assert (result.code, result.out) == (0, "virtualmachine/moved retrying\nvirtualmachine/moved stopped\n")
+
+
 def test_nobody_waits_for_a_vm_that_is_deleted_meanwhile(vcl: Any, api: Any) -> None:
     api.on_get = lambda kind, name: api.objects.pop((kind, "db"), None)
     result = vcl("start", "db", "web", "--wait", "--timeout=5s")
