@@ -191,8 +191,11 @@ class Agent:
                 controller_name = context.host_of(name, context.views.vm(name), self._inventory)
                 mine = (claim is not None and context.node in hosts_of(claim)) or name in self._states
                 found = context.controllers.get(controller_name or "")
-                if mine and found is not None and claim is not None:
-                    seen = await found.lifecycle.observe(name, uid=claim.uid, timeout=timeout)
+                if mine and found is not None:
+                    # Not Gone while a creation that was not answered may still arrive.
+                    seen = await found.lifecycle.observe(
+                        name, uid=claim.uid if claim else "", timeout=timeout
+                    )
                     if not isinstance(seen, Gone) and seen.cluster_uid == context.cluster_uid:
                         return False
         except ControllerUnavailable as error:
@@ -204,7 +207,7 @@ class Agent:
         """Whether nothing is under way that could make a guest, or write to an image."""
         states = self._states.values()
         busy = self._acting or self.turns.under_way or self.migrations.calling or self._context.operations
-        return not busy and not any(s.task is not None or s.memory.create_unknown for s in states)
+        return not busy and not any(s.task is not None for s in states)
 
     async def resync(self) -> None:
         """Look at the whole node: every VM whose domain or records changed, or that is not at rest."""

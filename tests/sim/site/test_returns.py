@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from reconciler.sim.guests.guests import Faults, GuestFaults, Life
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import World
 from tests.sim.site.site import Site
@@ -53,3 +54,22 @@ def test_a_fenced_host_that_stays_out_says_once_that_its_status_is_not_written()
         site.awake(host)
         world.run_for(60.0)
         assert sum("its status is not written: this host" in line.text for line in world.log.lines) == 1
+
+
+@pytest.mark.parametrize("appears", [False, True], ids=["never", "late"])
+def test_a_creation_that_was_not_answered_keeps_a_fenced_host_out_only_until_it_is_settled(
+    appears: bool,
+) -> None:
+    late = Faults(guests={"web": GuestFaults(start_delay=150.0)})
+    with World(seed=3) as world:
+        site = Site(world, faults=late if appears else Faults(hang=("create",)))
+        world.run_until(lambda: world.log.said("looking again in"), 90.0, "its creation is not answered")
+        host = site.owner()
+        site.vanish(host)
+        for name in site.cluster.hosts:
+            site.cluster.hosts[name].faults = Faults()
+            site.cluster.loops(name).ports.controllers["dummy"].hypervisor.faults = Faults()
+        assert site.failed_over_from(host)
+        site.awake(host)
+        world.run_until(lambda: not site.ceph.bars(host), 200.0, "it is let in")
+        assert [guest.life for guest in site.cluster.guests(host)] == [Life.ENDED] * appears
