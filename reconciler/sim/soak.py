@@ -197,7 +197,7 @@ class _Run:
             self._storekeepers.begin(agenda, plan.pace)
         if self._site is not None:
             Monitors(self._site, plan.seed).begin(agenda)
-        ambushes = Ambushes(world, agenda, plan.seed)
+        ambushes = Ambushes(self._cluster, agenda, plan.seed)
         if plan.ambushes:
             ambushes.begin(plan.pace)
         agenda.play(world.schedule)

@@ -10,7 +10,9 @@ from random import Random
 
 from reconciler.resources import keys
 from reconciler.resources.transactions import Committed, Txn, TxnResult
-from reconciler.sim.world import Agenda, World
+from reconciler.sim.guests.guests import ALL, Faults, GuestFaults
+from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.world import Agenda
 from reconciler.sim.world.random_faults import of_one_host
 
 PLACES = (
@@ -32,14 +34,22 @@ DELAYS = (0.0, 0.0, 0.002, 0.005, 0.03, 0.2)
 """Seconds after the write: before its answer has arrived, and during what follows from it."""
 LASTS = (0.5, 2.5, 5.0, 9.0, 14.0, 25.0)
 """About so many seconds: on both sides of each timer."""
+OUTAGES = {
+    "is down": Faults(unavailable=(ALL,)),
+    "does not say what it has": Faults(hang=("inventory", "observe", "look")),
+    "does not do as it is told": Faults(hang=("create", "set_paused", "destroy")),
+    "starts guests late": Faults(guests={ALL: GuestFaults(start_delay=8.0)}),
+}
+"""Of a host's hypervisor."""
 
 
 class Ambushes:
-    """They hit a host, mostly the one that has written; or people act at that moment; or both."""
+    """They hit a host or its hypervisor, mostly the one that has written; or people act then; or both."""
 
-    def __init__(self, world: World, agenda: Agenda, seed: int) -> None:
+    def __init__(self, cluster: SimCluster, agenda: Agenda, seed: int) -> None:
         self.sprung = 0
-        self._world = world
+        self._cluster = cluster
+        self._world = cluster.world
         self._agenda = agenda
         self._random = Random(f"{seed}/ambushes")
         self._laid: dict[str, Random] = {}
@@ -69,8 +79,11 @@ class Ambushes:
         writers = [name for name in world.names if keys.session(name) in compared]
         host = random.choice(writers if writers and random.random() < 0.65 else world.names)
         delay, lasts = random.choice(DELAYS), random.choice(LASTS) * random.uniform(0.8, 1.2)
-        faults = of_one_host(random, host, lasts) if random.random() < 0.75 else []
-        left = self._agenda.ends - world.now - delay  # then all is healed
+        dice, left = random.random(), self._agenda.ends - world.now - delay  # then all is healed
+        faults = of_one_host(random, host, lasts) if dice < 0.6 else []
+        if dice > 0.8 and left > 0:
+            world.schedule.call_later(delay, self._outage, host, random.choice(sorted(OUTAGES)))
+            world.schedule.call_later(delay + min(lasts, left), self._outage, host, "is well")
         for after, line in faults:
             if after < left:
                 world.schedule.call_later(delay + after, world.faults.do, line)
@@ -78,3 +91,7 @@ class Ambushes:
             after, act = random.choice((0.0, 0.01, 0.1, 1.0, lasts / 2)), self._agenda.any_act(random)
             if after < left:
                 world.schedule.call_later(delay + after, act)
+
+    def _outage(self, host: str, what: str) -> None:
+        self._world.say(f"the hypervisor of {host} {what}")
+        self._cluster.hosts[host].suffer(OUTAGES.get(what, Faults()))

@@ -27,7 +27,6 @@ from reconciler.resources.devices import PciDevice
 from reconciler.resources.errors import VclError
 from reconciler.resources.kinds import Kind
 from reconciler.resources.rebalancing import RebalanceScope
-from reconciler.sim.controller import DummyController
 from reconciler.sim.guests.guests import GuestFaults
 from reconciler.sim.guests.wire import Stage
 from reconciler.sim.scenarios.writing import manifest
@@ -290,11 +289,7 @@ def _crashes(cluster: SimCluster, words: Words) -> None:
     node, vm, seconds = words
     host = cluster.hosts[node]
     crash = GuestFaults(vanish_after=float(seconds))
-    host.faults = replace(host.faults, guests={**host.faults.guests, vm: crash})
-    loops = cluster.loops(node)
-    dummy = loops.ports.controllers["dummy"] if loops is not None else None
-    if isinstance(dummy, DummyController):
-        dummy.hypervisor.faults = host.faults
+    host.suffer(replace(host.faults, guests={**host.faults.guests, vm: crash}))
     cluster.world.say(f"from now on {vm} crashes on {node} after {seconds} s")
 
 

@@ -102,7 +102,7 @@ class Host:
     machine_id: str
     directory: MemoryManifestDirectory
     faults: Faults = field(default_factory=Faults)
-    """What goes wrong with guests on it; changed while it runs."""
+    """What goes wrong with guests on it, from its next start on; see `suffer`."""
     devices: tuple[PciDevice, ...] = ()
     """Those that its guests can have, from its next start on."""
     processor: str = ""
@@ -122,6 +122,14 @@ class Host:
     refused: str = ""
     accepts: bool = False
     """Its next daemon is started with `--accept-store`."""
+    hypervisor: DummyHypervisor | None = None
+    """That of its last daemon, also of one that waits for the store."""
+
+    def suffer(self, faults: Faults) -> None:
+        """These from now on, for the daemon that runs and for later ones."""
+        self.faults = faults
+        if self.hypervisor is not None:
+            self.hypervisor.faults = faults
 
 
 class SimCluster:
@@ -342,8 +350,9 @@ class SimCluster:
 
     def _controller(self, ports: NodePorts, host: Host) -> Controller:
         shelf = ports.memory.setdefault("guests", MemoryShelf())
+        host.hypervisor = DummyHypervisor(shelf=shelf, faults=host.faults, tpms=host.tpms)
         controller = DummyController(
-            hypervisor=DummyHypervisor(shelf=shelf, faults=host.faults, tpms=host.tpms),
+            hypervisor=host.hypervisor,
             options=DummyOptions(cpus=16, memory=64 * GIB, devices=host.devices, processor=host.processor),
             wire=(self.wire, host.node),
         )

@@ -66,9 +66,8 @@ def test_a_creation_that_was_not_answered_keeps_a_fenced_host_out_only_until_it_
         world.run_until(lambda: world.log.said("looking again in"), 90.0, "its creation is not answered")
         host = site.owner()
         site.vanish(host)
-        for name in site.cluster.hosts:
-            site.cluster.hosts[name].faults = Faults()
-            site.cluster.loops(name).ports.controllers["dummy"].hypervisor.faults = Faults()
+        for each in site.cluster.hosts.values():
+            each.suffer(Faults())
         assert site.failed_over_from(host)
         site.awake(host)
         world.run_until(lambda: not site.ceph.bars(host), 200.0, "it is let in")
