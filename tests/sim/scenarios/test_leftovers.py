@@ -1,0 +1,58 @@
+"""What a healed cluster must not have any more."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+import pytest
+
+from reconciler.resources import keys
+from reconciler.resources.records import DiskClaim, dump
+from reconciler.resources.transactions import Put, Txn
+from reconciler.sim.people import by_hand
+from reconciler.sim.scenarios.leftovers import leftovers
+from reconciler.sim.scenarios.verbs import ask_to_migrate
+from reconciler.sim.world import World
+from tests.sim.site.site import Site
+
+
+@pytest.fixture
+def site() -> Iterator[Site]:
+    with World(seed=3) as world:
+        site = Site(world).started()
+        assert left(site) == []
+        yield site
+
+
+def left(site: Site) -> list[str]:
+    return list(leftovers(site.cluster, site.cluster.loops(site.master()).views))
+
+
+def test_a_host_that_is_fenced_until_it_is_back(site: Site) -> None:
+    host = site.owner()
+    site.vanish(host)
+    assert site.failed_over_from(host)
+    assert left(site) == [f"{host} is still fenced"]
+    site.awake(host)
+    site.world.run_until(lambda: site.master() and not left(site), 60.0, "nothing is left")
+
+
+def test_a_migration_that_is_open(site: Site) -> None:
+    ask_to_migrate(site.cluster, "r1", "web")
+    site.world.run_for(0.5)
+    assert left(site) == ["vm web is still being migrated, or given a disk"]
+
+
+def test_a_guest_whose_file_systems_stand_still(site: Site) -> None:
+    (guest,) = site.cluster.guests(site.owner())
+    by_hand.put(site.cluster, site.owner(), replace(guest, frozen=True))
+    assert left(site) == [f"the file systems of web on {site.owner()} stand still"]
+
+
+@pytest.mark.parametrize("operation", [None, "import-1"])
+def test_an_image_that_is_held_beside_all_claims(site: Site, operation: str | None) -> None:
+    held = dump(DiskClaim(node="r2", vm="web", uid="", operation=operation))
+    site.world.storage.cluster.apply(Txn(id="1", puts=(Put(key=keys.disk("other"), value=held),)))
+    site.world.run_for(0.1)
+    assert left(site) == [f"other is held for {operation or 'web'}, and no claim has it"]
