@@ -38,7 +38,9 @@ async def write_status(
 ) -> bool:
     """Tell what has changed; False when the store refused, and it is to be told again. Raises StoreError."""
     name, status = view.name, _build(context, view, state, decision, vm)
-    if status is None or status == state.written or view.here.lost or view.here.held:
+    if status is None or view.here.lost or view.here.held:
+        return True
+    if status == state.written and not _is_written_over(view):
         return True
     if state.written is None or state.written.phase != status.phase:
         before = state.written.phase if state.written is not None else "new"
@@ -110,6 +112,13 @@ def progress_words(share: float, seconds: float) -> str:
     """How much is made after so many seconds, and how long the rest takes, once the rate tells."""
     left = f", {seconds * (1 - share) / share:.0f} s left" if 0 < share < 1 and seconds >= SOON else ""
     return f"{share:.0%}{left}"
+
+
+def _is_written_over(view: VmView) -> bool:
+    """Whether another node has had the last word, which is the owner's, or else the bound node's."""
+    owner = view.claim.node if view.claim is not None else ""
+    speaker = owner or (view.binding.node if view.binding is not None else "")
+    return speaker == view.here.node and view.reported_by not in ("", speaker)
 
 
 def _concerns(view: VmView) -> bool:

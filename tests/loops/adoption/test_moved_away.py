@@ -4,6 +4,7 @@ started, nor forgotten."""
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pytest
 
@@ -14,7 +15,7 @@ from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason
 from reconciler.resources.inventories import Inventory
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Claim, load
+from reconciler.resources.records import Claim, dump, load
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_migrate
@@ -192,3 +193,13 @@ def test_a_vm_that_was_started_by_hand_runs_again_when_its_migration_loses_it(pe
     people.world.run_for(10.0)
     assert people.world.log.said("has it any more: it is started again")
     people.runs("web", FILE)
+
+
+def test_what_a_host_has_said_of_a_guest_that_passed_through_does_not_stay(people: Watchers) -> None:
+    people.move()
+    told, other = people.status("web"), min({"r2", "r3"} - {people.bound("web")})
+    assert "`vcl retry web`" in told.message
+    passing = {keys.node_status(VM, "web"): dump(replace(told, node=other, message="it runs here"))}
+    people.world.call(other, lambda _: people.cluster.loops(other).writer.commit(puts=passing))
+    people.world.run_for(10.0)
+    assert people.status("web") == told
