@@ -90,7 +90,7 @@ class Lab:
         return guests
 
     def answers(self, node: str, faults: Faults) -> None:
-        self.cluster.hosts[node].faults = self.guests_of(node).hypervisor.faults = faults
+        self.cluster.hosts[node].suffer(faults)
 
     def migrate(self, to: str = "", on: str = "") -> None:
         """Asked of the node that is no host of it, or of that one; the answer is not waited for."""
