@@ -108,8 +108,8 @@ def test_what_comes_to_a_running_guest_goes_along_with_it_and_leaves_it_again(pr
     proof.nodes["r1"].save("grown.yaml", after.replace(", {name: more, pool: ceph, size: 16Mi}", ""))
     assert has(proof, target, "grown", cpus, "vda 16384, eth0 down") == large
     proof.until(lambda: held() == images, "its claim has let go of the disk")
-    assert proof.lab.storage.is_open("grown.data")
-    assert not proof.lab.storage.is_open("grown.more")
+    assert proof.lab.storage.opened_by("grown.data")
+    assert not proof.lab.storage.opened_by("grown.more")
     assert proof.count("grown")["grown"].number == first.number
     proof.lab.storage.remove("grown.more")
     proof.nodes["r1"].vcl("delete", "cluster", "cluster", "--no-wait")

@@ -187,6 +187,10 @@ def test_a_migration_that_loses_its_guest_to_a_persons_starts_no_second_copy(pro
     with proof.lab.audit.handing_over("taken.data"), ThreadPoolExecutor(1) as person:
         moved = person.submit(asked.virsh, *moving.by_hand(proof, "taken", third))
         proof.until(lambda: third in proof.homes("taken"), "it is on its way")
+        # What the simulation takes for granted (sim/people/by_hand.py).
+        state = lambda: proof.nodes[third].virsh("domstate", "--reason", "taken").strip()  # noqa: E731
+        proof.until(lambda: state() == "paused (migrating)", "it is not taken for a start")
+        assert proof.nodes[third].host.address.ip in proof.lab.storage.opened_by("taken.data")
         asked.vcl("migrate", "taken", "--to", target)
         proof.until(lambda: moving.migration(proof, "taken")["status"]["phase"] == "Running", "vcl's begins")
         moving.hurry(proof, source, "taken")

@@ -112,10 +112,10 @@ class Storage:
         for image in images:
             self.host.run("rbd", "-c", self._conf, "--no-progress", "rm", f"vms/{image}", check=False)
 
-    def is_open(self, image: str) -> bool:
-        """Whether anybody has the image open."""
+    def opened_by(self, image: str) -> set[str]:
+        """The addresses of the hosts that have the image open."""
         told = self.host.run("rbd", "-c", self._conf, "status", f"vms/{image}").stdout
-        return "Watchers: none" not in told
+        return set(re.findall(r"watcher=([\d.]+):", told))
 
     def content(self, image: str) -> bytes:
         """What is in an image now; only what its writers have flushed is sure to be seen."""
