@@ -84,6 +84,7 @@ class Migrator(Protocol):
         """What this host has of the guest: ABSENT with the same proof as `observe`'s Gone, also when a domain
         of another UUID has its name; INCOMING, READY (complete, paused, never ran); RUNNING, also when a
         person suspended it; PAUSED: only by the migration; BROKEN; LEFT: ABSENT, and the hypervisor itself
-        has on record that the run that was offered was handed over whole. That has to be certain: else it is
-        ABSENT. Never DEAD or UNKNOWN: raises ControllerUnavailable instead."""
+        has on record that the run that was offered was handed over whole, by the only migration that has
+        begun since. That has to be certain: else it is ABSENT.
+        Never DEAD or UNKNOWN: raises ControllerUnavailable instead."""
         ...

@@ -115,7 +115,7 @@ class MigrationSide:
     which the target has to know beforehand; `door`: the target's, by which the source reaches it; `obstacle`:
     why the guest cannot leave, or come; `doubt`: why it cannot tell what it has, when that is waited for;
     `displaced`: another domain has the guest's name there; `exit`: of a source, how its copy has ended (an
-    ExitReason)."""
+    ExitReason); `logged`: nobody heard the result, the hypervisor has it on record."""
 
     id: str
     node: str
@@ -136,6 +136,7 @@ class MigrationSide:
     doubt: str = ""
     displaced: bool = False
     exit: str = ""
+    logged: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

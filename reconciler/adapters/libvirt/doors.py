@@ -15,7 +15,7 @@ from reconciler.resources.errors import MigrationRefused
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Offer:
     """`document`: the live XML without secrets; `host_cpu`: the source's own CPU, as libvirt describes it;
-    `run`: which run of the domain it is, for the source itself (`endings.run_of`)."""
+    `run`: which run of the domain it is, and how far, for the source itself (`endings.run_of`)."""
 
     document: str
     host_cpu: str = ""

@@ -108,14 +108,14 @@ def saying(
     if said is None or said.id != record.id:
         return replace(now, result=result)
     if record.outdated:
-        said = replace(said, called=now.called, result=CallResult.NONE)
+        said = replace(said, called=now.called, result=CallResult.NONE, logged=False)
     known = result if result is not CallResult.NONE else said.result
-    if known is CallResult.NONE and said.called and left:
-        known = CallResult.SUCCEEDED
+    logged = said.logged or (known is CallResult.NONE and said.called and left)
     return replace(
         now,
         called=now.called or said.called,
-        result=known,
+        result=CallResult.SUCCEEDED if logged else known,
+        logged=logged,
         offer=now.offer or said.offer,
         door=now.door or said.door,
         obstacle=now.obstacle or said.obstacle,

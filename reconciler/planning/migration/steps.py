@@ -404,13 +404,14 @@ def _resolve(
 
 
 def _gone_on(facts: Facts, claim: Claim, source: MigrationSide | None) -> ExitReason | None:
-    """How the source's copy has ended, if the guest may go on on a third host. When the target had a copy,
-    the migration that the source's hypervisor tells of is likely this one."""
+    """How the source's copy has ended, if the guest may go on on a third host. The hypervisor's record does
+    not say to which host: without a whole copy on the target, it may be of a person's migration. In an older
+    store such a copy was ended, and the migration was likely this one."""
     ends = facts.record.ends
-    if source is None or _heard(facts) or source.node in ends:
+    if source is None or (_heard(facts) and not source.logged) or source.node in ends:
         return None
     if source.exit == ExitReason.MIGRATED:
-        return ExitReason.VANISHED if ends else ExitReason.MIGRATED
+        return ExitReason.VANISHED if ends and facts.record.outdated else ExitReason.MIGRATED
     return (
         ExitReason.VANISHED if (source.exit, source.boot_id) == (ExitReason.UNKNOWN, claim.boot_id) else None
     )

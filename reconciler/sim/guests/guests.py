@@ -22,13 +22,11 @@ class Life(StrEnum):
 
 
 class Arrival(StrEnum):
-    """How far the copy is that a live migration has brought. HERE: it ran here, or was started here. LEFT: it
-    ended here by being handed over whole."""
+    """How far the copy is that a live migration has brought. HERE: it ran here, or was started here."""
 
     HERE = "Here"
     INCOMING = "Incoming"
     COMPLETE = "Complete"
-    LEFT = "Left"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,7 +88,7 @@ class Guest:
     it was paused. `writable`: the paths that it may write to; `defined`: of one made by hand, that
     the hypervisor keeps a definition of it. `disks`: the path of each, `sizes` those that were grown while it
     ran; `nics`: what each is connected to; `devices`: the addresses of those of the host. `max_vcpus`,
-    `max_memory`: what it can get while it runs.
+    `max_memory`: what it can get while it runs. `tries`: how many migrations of it have begun to copy.
     """
 
     name: str
@@ -125,6 +123,7 @@ class Guest:
     writable: tuple[str, ...] = ()
     defined: bool = False
     arrival: Arrival = Arrival.HERE
+    tries: int = 0
 
     def observed(self, now: float) -> Observed:
         """How the hypervisor reports it; a hand-made one has no identity."""

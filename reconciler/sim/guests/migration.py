@@ -11,7 +11,7 @@ import json
 
 from reconciler.ports.migrator import Guest as Who
 from reconciler.ports.migrator import HandOver
-from reconciler.resources.domains import Gone, PauseReason
+from reconciler.resources.domains import ExitReason, Gone, PauseReason
 from reconciler.resources.errors import ControllerUnavailable, MigrationFailed, MigrationRefused, NotFound
 from reconciler.resources.migrations import Look, Progress
 from reconciler.sim.guests.guests import Arrival, Guest, Life, suspend
@@ -66,9 +66,8 @@ class DummyMigrator(DummyLifecycle):
         """See Migrator."""
         await self._hypervisor.gate("offer", timeout)
         found = self._own(guest)
-        return json.dumps(
-            {"machine": found.machine, "memory": found.memory, "incarnation": found.incarnation}
-        )
+        run = [found.incarnation, found.tries]
+        return json.dumps({"machine": found.machine, "memory": found.memory, "run": run})
 
     async def let_in(self, guest: Who, offer: str, *, timeout: float) -> str:
         """See Migrator."""
@@ -123,9 +122,10 @@ class DummyMigrator(DummyLifecycle):
         gone = isinstance(await self.observe(guest.name, uid=guest.uid, timeout=timeout), Gone)
         found = self._hypervisor.get(guest.name)
         if gone:
-            offered = json.loads(guest.offer or "{}").get("incarnation")
-            left = found is not None and found.arrival is Arrival.LEFT and found.incarnation == offered
-            return Look.LEFT if left else Look.ABSENT
+            offered = json.loads(guest.offer or "{}").get("run")
+            if found is None or found.exit is not ExitReason.MIGRATED:
+                return Look.ABSENT
+            return Look.LEFT if offered == [found.incarnation, found.tries - 1] else Look.ABSENT
         if self._has_namesake(guest):
             return Look.ABSENT
         if found is None or found.life is not Life.ALIVE:

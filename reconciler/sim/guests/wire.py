@@ -192,7 +192,7 @@ class GuestWire:
             case Stage.CONFIRM:
                 if here.pause is PauseReason.NONE:
                     return "somebody has resumed it"
-                self._put(job.source, replace(end(here, ExitReason.DESTROYED), arrival=Arrival.LEFT))
+                self._put(job.source, end(here, ExitReason.MIGRATED))
                 self._say(job, "has left")
             case _:
                 job.left = job.total // 2
@@ -214,6 +214,7 @@ class GuestWire:
         )
         why = self.site.opens(job.target, copy)
         if not why:
+            self._put(job.source, replace(here, tries=here.tries + 1))
             self._put(job.target, copy)
             self._say(job, "begins to be copied")
         return why

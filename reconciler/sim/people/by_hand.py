@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from reconciler.resources.domains import ExitReason, PauseReason
-from reconciler.sim.guests.guests import Guest, Life, end
+from reconciler.sim.guests.guests import Arrival, Guest, Life, end
 from reconciler.sim.guests.shelf import MemoryShelf
 from reconciler.sim.site.cluster import SimCluster
 
@@ -20,15 +20,16 @@ def migrate(
     with vcl's metadata, as soon as its last write has arrived. `target`: one outside of the cluster when it
     is empty; `said`: what the source's hypervisor tells of its end there; `takes`: seconds of copying, for
     which it stands still on both hosts. Raises ValueError when nobody runs it, or the target cannot."""
-    found = _alive(cluster, name)
-    if len(found) != 1 or found[0][0] == target:
+    found = _original(cluster, name)
+    if len(found) != 1 or target in dict(_alive(cluster, name)):
         raise ValueError(f"{name} runs on {[host for host, _ in found]}")
     source, guest = found[0]
     if guest.pause is not PauseReason.NONE or cluster.wire.job(cluster.hosts[source].node, name) is not None:
         raise ValueError(f"{name} stands still, or is being migrated")
     # Another try to get it there, also one of vcl's, had a process of its own.
     copy = replace(guest, incarnation=f"{guest.incarnation}>{target}@{cluster.world.now:g}")
-    held, arriving = replace(guest, pause=PauseReason.MIGRATION), replace(copy, pause=PauseReason.STARTING)
+    held = replace(guest, pause=PauseReason.MIGRATION, tries=guest.tries + 1)
+    arriving = replace(copy, pause=PauseReason.STARTING)
     later = cluster.world.schedule.call_later
     put(cluster, source, held)
     if target:
@@ -61,7 +62,7 @@ def migrate(
                 qemu.unrecorded |= qemu.incarnation == copy.incarnation
         if target:
             _let_run(cluster, target, arriving)
-        put(cluster, source, end(guest, said))
+        put(cluster, source, end(held, said))
 
     def give_up() -> None:
         if target and _is_there(cluster, target, arriving):
@@ -84,7 +85,7 @@ def _let_run(cluster: SimCluster, host: str, guest: Guest) -> None:
 
 def resume(cluster: SimCluster, name: str) -> None:
     """`virsh resume` of a guest that stands still, unless another host has it too: it is on its way there."""
-    match _alive(cluster, name):
+    match _original(cluster, name):
         case [(host, guest)]:
             cluster.world.say(f"virsh resume {name} on {host}")
             put(cluster, host, replace(guest, pause=PauseReason.NONE))
@@ -102,6 +103,14 @@ def _alive(cluster: SimCluster, name: str) -> list[tuple[str, Guest]]:
     """By host, the copies of the guest."""
     found = ((host, guest) for host in cluster.hosts for guest in cluster.guests(host))
     return [(host, guest) for host, guest in found if guest.name == name and guest.life is Life.ALIVE]
+
+
+def _original(cluster: SimCluster, name: str) -> list[tuple[str, Guest]]:
+    """The same without a whole copy that a migration has left behind beside another one: that never ran."""
+    found = _alive(cluster, name)
+    if any(cluster.wire.job(cluster.hosts[host].node, name) for host, _ in found):
+        return found
+    return [(host, guest) for host, guest in found if guest.arrival is not Arrival.COMPLETE] or found
 
 
 def put(cluster: SimCluster, host: str, guest: Guest) -> None:

@@ -16,7 +16,7 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import MigrationRecord
 from reconciler.resources.records import Intent, NodeIntent, SpecRecord, load
 from reconciler.resources.transactions import Txn
-from reconciler.sim.guests.guests import Arrival, Guest, Life
+from reconciler.sim.guests.guests import Guest, Life
 from reconciler.sim.scenarios.disk_audit import SPECS, Read
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world.links.storage import Reach
@@ -79,7 +79,7 @@ class RestAudit:
                         self.broken.append(f"vm {guest.name} was ended on {host} for nothing")
 
     def _by_vcl(self, guest: Guest) -> bool:
-        told = guest.exit in (ExitReason.SHUTDOWN, ExitReason.DESTROYED) and guest.arrival is not Arrival.LEFT
+        told = guest.exit in (ExitReason.SHUTDOWN, ExitReason.DESTROYED)
         return told and guest.incarnation not in self._cluster.ended_by_hand
 
     def _has_reason(self, host: str, guest: Guest) -> bool:

@@ -325,6 +325,20 @@ def test_only_the_very_run_that_was_offered_counts_as_handed_over(tmp_path: Path
     assert not endings.handed_over(tmp_path / "absent.log", run)
 
 
+def test_a_migration_that_follows_the_one_after_the_offer_is_somebody_elses(tmp_path: Path) -> None:
+    path = tmp_path / "web1.log"
+    tries = [f"2026-11-22 19:15:3{second}.000+0000: initiating migration\n" for second in range(3)]
+    left = "2026-11-22 19:15:39.617+0000: shutting down, reason=migrated\n"
+    path.write_text(LOG.format(lines=tries[0]))
+    run = endings.run_of(path)
+
+    def handed_over(begun: int) -> bool:
+        path.write_text(LOG.format(lines="".join(tries[:begun]) + left))
+        return endings.handed_over(path, run)
+
+    assert [handed_over(begun) for begun in (1, 2, 3)] == [False, True, False]
+
+
 def test_an_end_is_history_once_it_runs_again() -> None:
     ends = Ends()
     ends.started("u")

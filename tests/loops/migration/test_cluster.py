@@ -527,6 +527,43 @@ def test_a_guest_that_a_person_takes_to_the_target_after_the_call_has_failed_goe
     assert lab.claim().node == lab.target
 
 
+def unheard(lab: Lab, stage: Stage) -> str:
+    """The call breaks off there while the source's vcld is off; the third host."""
+    lab.cluster.wire.breaks["web"] = stage
+    lab.cluster.wire.times.step = 0.5
+    lab.migrate()
+    lab.world.run_until(lambda: lab.cluster.wire.job(lab.source, "web") is not None, 10.0, "the call is made")
+    lab.world.node(lab.source).stop()
+    lab.world.run_for(5.0)
+    return next(name for name in lab.cluster.hosts if name not in (lab.source, lab.target))
+
+
+def test_a_persons_migration_to_a_third_host_does_not_pass_for_the_end_of_a_call_that_broke(lab: Lab) -> None:
+    """The target has a whole copy, which is older than the disk by then."""
+    third = unheard(lab, Stage.CONFIRM)
+    by_hand.resume(lab.cluster, "web")
+    lab.world.run_for(2.0)
+    guest = by_hand.migrate(lab.cluster, "web", third)
+    lab.world.run_for(2.0)
+    lab.world.node(lab.source).start()
+    assert lab.until_ended().phase is MigrationPhase.FAILED
+    lab.until_counting()
+    assert [it.incarnation for it in lab.cluster.guests(lab.claim().node)] == [guest.incarnation]
+
+
+@pytest.mark.parametrize("stage", [Stage.CONNECT, Stage.HOLD])
+def test_nor_is_a_guest_started_again_that_has_left_the_cluster_after_such_a_call(
+    lab: Lab, stage: Stage
+) -> None:
+    unheard(lab, stage)
+    by_hand.migrate(lab.cluster, "web", "")
+    lab.world.run_for(2.0)
+    lab.world.node(lab.source).start()
+    assert "another migration has taken it" in lab.until_ended().message
+    lab.world.run_for(60.0)
+    assert lab.running() == []
+
+
 def test_a_migration_that_never_began_does_not_resume_what_another_one_has_left_paused(lab: Lab) -> None:
     """That one was made by hand, and the guest may run where it went."""
     (guest,) = lab.cluster.guests(lab.source)

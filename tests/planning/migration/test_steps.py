@@ -212,7 +212,12 @@ def test_what_is_paused_although_the_source_has_not_called_is_another_migrations
     [
         ({"exit": "Migrated"}, (), "Migrated"),
         ({"exit": "Migrated", "called": True, "result": CallResult.FAILED}, (), "Migrated"),
-        ({"exit": "Migrated", "called": True, "result": CallResult.FAILED}, ("r2",), "Vanished"),
+        ({"exit": "Migrated", "called": True, "result": CallResult.FAILED}, ("r2",), "Migrated"),
+        (
+            {"exit": "Migrated", "called": True, "result": CallResult.SUCCEEDED, "logged": True},
+            (),
+            "Migrated",
+        ),
         ({"exit": "Migrated", "called": True, "result": CallResult.SUCCEEDED}, (), None),
         ({"exit": "Unknown"}, (), "Vanished"),
         ({"exit": "Unknown"}, ("r1", "r2"), None),
@@ -225,6 +230,12 @@ def test_a_guest_that_neither_host_has_may_go_on_on_a_third(said, ends, exit) ->
     facts = at(MigrationPhase.RESOLVING, side("r1", A, **said), side("r2", A))
     claim = next_step(replace(facts, record=replace(facts.record, ends=ends))).claim
     assert (claim.node, claim.exit, claim.former_disks) == ("", exit, HELD.disks if exit else ())
+
+
+def test_nobody_is_asked_about_the_copy_that_was_ended_for_an_older_store() -> None:
+    facts = at(MigrationPhase.RESOLVING, side("r1", A, exit="Migrated"), side("r2", A))
+    record = replace(facts.record, ends=("r2",), outdated=True)
+    assert next_step(replace(facts, record=record)).claim.exit == "Vanished"
 
 
 @pytest.mark.parametrize("there", [RUN, PAU])
@@ -481,7 +492,8 @@ def test_what_the_hypervisor_has_on_record_stands_in_for_a_call_whose_end_nobody
     record = replace(ASKED, phase=MigrationPhase.RESOLVING)
     before = seen("r1", RUN, called=called, result=said)
     now = saying(record, before, side("r1", look, session=4), CallResult.NONE)
-    assert (now.look, now.result) == (Look.ABSENT, result)
+    assert (now.look, now.result, now.logged) == (Look.ABSENT, result, result is CallResult.SUCCEEDED)
+    assert saying(record, now, side("r1", Look.ABSENT, session=5), CallResult.NONE).logged == now.logged
 
 
 def test_what_was_said_of_another_migration_does_not_count() -> None:

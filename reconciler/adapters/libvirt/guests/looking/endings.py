@@ -2,8 +2,8 @@
 
 A reason only ever explains an end that was proven otherwise; the wrong one costs a restart, never a disk.
 Except for "migrated": by its word a guest goes on elsewhere with the memory that was copied, and is started
-nowhere. `handed_over` names the run by the moment of its start, as the log had it while it ran, so that no
-other run's end is taken for it.
+nowhere. `handed_over` starts from a line that the log had while the guest ran, so that neither another run's
+end is taken for it, nor that of a later migration, which a person may have made to another host.
 """
 
 from __future__ import annotations
@@ -36,8 +36,10 @@ _WORDS = {
     _MIGRATED: ExitReason.MIGRATED,
 }
 _TAIL = 64 << 10
-_LINE = re.compile(r"^(\S+ \S+): (starting up|shutting down, reason=(\w+))", re.MULTILINE)
-"""What libvirt writes at both ends of every run; one that arrives by migration starts up as well."""
+_STARTS, _LEAVES = "starting up", "initiating migration"
+_LINE = re.compile(rf"^(\S+ \S+): (?:({_STARTS}|{_LEAVES})|shutting down, reason=(\w+))", re.MULTILINE)
+"""What libvirt writes at both ends of every run, and when it begins to copy the guest to another host; one
+that arrives by migration starts up as well."""
 
 
 def from_event(detail: int) -> ExitReason:
@@ -53,19 +55,20 @@ def from_log(path: Path) -> ExitReason:
 
 
 def run_of(path: Path) -> str:
-    """The start of the run that goes on, as its log names it; empty when the log does not tell."""
+    """The time of the last line of the run that goes on; empty when the log does not tell."""
     lines = _lines(path)
-    return lines[-1][0] if lines and not lines[-1][1] else ""
+    return lines[-1][0] if lines and lines[-1][1] in (_STARTS, _LEAVES) else ""
 
 
 def handed_over(path: Path, run: str) -> bool:
-    """Whether this very run, named by `run_of`, was the last one here and went to another host whole."""
-    lines = _lines(path)
-    return bool(run) and lines[-2:-1] == [(run, "")] and lines[-1][1] == _MIGRATED
+    """Whether this very run, named by `run_of`, was the last one here and went to another host whole, by the
+    only migration that has begun since."""
+    lines = _lines(path)[-3:]
+    return [what for _, what in lines[1:]] == [_LEAVES, _MIGRATED] and lines[0][0] == run
 
 
 def _lines(path: Path) -> list[tuple[str, str]]:
-    """When runs began and ended, and the reason of each end; empty for a start."""
+    """When what has happened; of an end, its reason."""
     try:
         with path.open("rb") as log:
             size = log.seek(0, os.SEEK_END)
@@ -73,4 +76,4 @@ def _lines(path: Path) -> list[tuple[str, str]]:
             text = log.read(_TAIL).decode(errors="replace")
     except OSError:
         return []
-    return [(found[1], found[3] or "") for found in _LINE.finditer(text)]
+    return [(found[1], found[2] or found[3]) for found in _LINE.finditer(text)]
