@@ -384,6 +384,8 @@ class Agent:
         domain = await with_clients(self._clients, domain, mine, state)
         observed = domain.observed
         if isinstance(observed, Observed):
+            if state.last is None or state.last.incarnation != observed.incarnation:
+                state.first_seen = context.clock.monotonic()
             state.last = observed
         lost = views.session_over(context.node, context.session)
         state.change, change_at = due_change(context, record, vm, observed, state)
@@ -420,6 +422,7 @@ class Agent:
                 unknown=domain.unknown,
                 lingering=tuple(sorted({h.client for held in state.lingering for h in held.holders})),
                 intruder=state.intruder,
+                age=context.clock.monotonic() - state.first_seen,
                 takeable=isinstance(observed, Observed) and context.owns(observed),
                 cut_short=state.last is not None and context.cut_short(name, state.last.incarnation),
                 hung=state.watch.hung,

@@ -141,6 +141,8 @@ class VmState:
     conflicts: int = 0
     """Looks in a row that were decided on an old state."""
     last: Observed | None = None
+    first_seen: float = 0.0
+    """When a look first found the run of `last`."""
     guest: GuestInfo = field(default_factory=GuestInfo)
     guest_read_at: float = float("-inf")
     running_since: float | None = None

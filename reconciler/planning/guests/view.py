@@ -128,6 +128,8 @@ class Seen:
     unknown: str = ""
     lingering: tuple[str, ...] = ()
     intruder: str = ""
+    age: float = 0.0
+    """Seconds since this daemon first saw this run of the domain."""
     takeable: bool = False
     """The domain carries a mark of this cluster, or of one that the node belonged to, if of another node."""
     cut_short: bool = False

@@ -4,6 +4,7 @@ goes on being looked after (SAFETY rule 24)."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from typing import TypeVar
 
 import pytest
@@ -13,12 +14,14 @@ from reconciler.loops.reports.cluster import fencing_of, view_of
 from reconciler.planning.membership.liveness import Standing
 from reconciler.ports.fencer import Fencer
 from reconciler.resources import keys
+from reconciler.resources.domains import PauseReason
 from reconciler.resources.errors import ConflictError
 from reconciler.resources.fencing import ConfirmRecord, FenceRecord
 from reconciler.resources.membership import Member
 from reconciler.resources.records import Binding, Claim, Session, dump, load
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Life
+from reconciler.sim.people import by_hand
 from reconciler.sim.people.technicians import confirm_down
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
@@ -317,6 +320,16 @@ def test_the_word_about_an_old_machine_frees_nothing_that_the_new_one_runs(site:
     site.until(lambda: site.is_in("r3"), "the new machine is let in")
     site.world.run_for(30.0)
     assert site.running("late") == ["r3"]
+
+
+def test_a_start_that_a_host_began_under_another_name_is_not_waited_for_for_ever(site: Site) -> None:
+    """By its mark it is another node's, as a guest is that somebody brings here."""
+    (guest,) = site.cluster.guests("r3")
+    begun = replace(guest, node="store1", incarnation="late", pause=PauseReason.STARTING)
+    by_hand.put(site.cluster, "r3", begun)
+    site.world.run_for(30.0)
+    assert [it.incarnation for it in site.cluster.guests("r3")] == ["late"]
+    site.until(lambda: [it.pause for it in site.cluster.guests("r3")] == [PauseReason.NONE], "web runs")
 
 
 def test_a_host_that_was_renamed_under_its_guest_is_not_down(site: Site) -> None:
