@@ -7,7 +7,9 @@ from random import Random
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
+from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
+from reconciler.sim.guests.guests import Arrival, Life
 from reconciler.sim.guests.wire import Stage
 from reconciler.sim.people import by_hand
 from reconciler.sim.people.users import VMS
@@ -83,6 +85,8 @@ class Movers:
         world = self._cluster.world
         if not world.node(target).on or self._is_shut_out(vm):
             return
+        if self._is_left_over(vm):
+            by_hand.resume(self._cluster, vm)
         try:
             by_hand.migrate(self._cluster, vm, target, takes=self._random.choice((0.0, 0.0, 0.5, 4.0)))
         except ValueError as error:
@@ -98,6 +102,12 @@ class Movers:
             later(self._random.uniform(0.0, by_hand.STEP), ask_to_migrate, cluster, on, vm)
         elif dice < 0.6:
             later(self._random.uniform(0.0, 3.0), ask_of_vm, cluster, on, Verb.START, vm)
+
+    def _is_left_over(self, vm: str) -> bool:
+        """Whether a hand-over that broke off at its end has left it paused on two hosts."""
+        guests = (it for host in self._cluster.hosts for it in self._cluster.guests(host))
+        found = {(it.arrival, it.pause) for it in guests if it.name == vm and it.life is Life.ALIVE}
+        return found == {(Arrival.HERE, PauseReason.MIGRATION), (Arrival.COMPLETE, PauseReason.MIGRATION)}
 
     def _is_shut_out(self, vm: str) -> bool:
         """Whether a fence has left a copy of it. On another host that would be a new client of Ceph, and
