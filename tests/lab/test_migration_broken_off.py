@@ -81,6 +81,29 @@ def test_an_upgrade_of_vcld_on_the_source_costs_the_guest_nothing(proof: Any, be
     proof.retire("upgraded")
 
 
+def test_a_persons_migration_does_not_pass_for_a_call_that_broke_off_unheard(proof: Any, begun: Any) -> None:
+    """The source's log has the same end for both."""
+    third = proof.master()
+    moving.prepare_by_hand(proof, third)
+    with proof.lab.audit.handing_over("twice.data"):
+        source, _ = begun("twice")
+        before, node = proof.last("twice"), proof.nodes[source]
+        node.stop_vcld()
+        node.virsh("domjobabort", "twice")
+        proof.until(lambda: "None" in node.virsh("domjobinfo", "twice"), "the call has broken off")
+        # The audit would count the client of the target's copy, whose watch outlives it, as a third.
+        proof.until(
+            lambda: len(proof.lab.storage.opened_by("twice.data")) == 1, "only the source has it", 90.0
+        )
+        node.virsh(*moving.by_hand(proof, "twice", third), "--bandwidth", "4096")
+        node.start_vcld()
+        assert moving.over(proof, "twice") == "Failed"
+    assert "another migration has taken it" in str(moving.migration(proof, "twice"))
+    moving.counts_on(proof, third, "twice")
+    assert proof.last("twice").number == before.number
+    proof.retire("twice")
+
+
 @pytest.mark.parametrize("side", ["source", "target"])
 def test_a_killed_libvirtd_leaves_one_copy(proof: Any, begun: Any, side: str) -> None:
     with proof.lab.audit.handing_over("one.data"):

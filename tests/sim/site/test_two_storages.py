@@ -134,12 +134,10 @@ def test_a_host_that_has_booted_before_the_blocklist_reaches_it_is_believed_and_
         world.run_until(lambda: site.ceph.bars(victim), 60.0, "it is shut out")
         world.run_for(20.0)
         assert site.owner() == victim
-        site.cluster.hosts[victim].faults = Faults()
+        site.cluster.hosts[victim].suffer(Faults())
         if restarted:
             world.node(victim).kill()
             world.node(victim).start()
-        else:
-            site.cluster.loops(victim).ports.controllers["dummy"].hypervisor.faults = Faults()
         counted = site.counter()
         world.run_until(lambda: site.counter() > counted + 5, 60.0, "the guest counts on")
         world.run_until(lambda: site.record(victim) is None, 60.0, "its host is back")
