@@ -114,7 +114,7 @@ class MigrationSide:
     still has a job of it. `clients`: what may write to the images. `offer`: the source controller's own text,
     which the target has to know beforehand; `door`: the target's, by which the source reaches it; `obstacle`:
     why the guest cannot leave, or come; `doubt`: why it cannot tell what it has, when that is waited for;
-    `displaced`: another domain has the guest's name there; `exit`: of a source, how its copy has ended (an
+    `displaced`: another domain has the guest's name there; `exit`: how the last copy there has ended (an
     ExitReason); `logged`: nobody heard the result, the hypervisor has it on record."""
 
     id: str

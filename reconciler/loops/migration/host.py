@@ -32,6 +32,7 @@ from reconciler.planning.migration.sides import (
     duty,
     goes_on,
     saying,
+    spared,
 )
 from reconciler.planning.migration.steps import NEVER_RAN, longest
 from reconciler.ports.controller import Controller
@@ -290,8 +291,11 @@ class MigrationHost:
         """After the store itself has said so, last of all: an order of a migration that has ended is none
         (rule 9)."""
         guest, lifecycle, deadlines = here.guest, here.controller.lifecycle, self._context.deadlines
+        source = self._context.views.record(keys.migrating(here.record.id, here.record.source), MigrationSide)
         # Not `observe`: that fails at a copy which its hypervisor has forgotten, and only this ends one.
         for seen in await lifecycle.inventory(timeout=deadlines.observe):
+            if seen.uid == guest.uid and spared(here.record, here.claim, seen, source):
+                return
             if seen.name == guest.name and seen.uid != guest.uid:
                 look = await here.migrator.look(guest, timeout=deadlines.observe)
                 if displaced(here.record, look, seen):
@@ -381,7 +385,7 @@ class MigrationHost:
             obstacle=kept.obstacle,
             doubt=doubt,
             displaced=other,
-            exit=exit if node == record.source else "",
+            exit=exit,
         )
         new = saying(record, here.said, now, kept.result)
         if new != here.said or of_older_store(self._context.views, keys.migrating(record.id, node)):

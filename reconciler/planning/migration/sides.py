@@ -11,6 +11,7 @@ import math
 from dataclasses import replace
 from enum import StrEnum
 
+from reconciler.planning.migration.steps import look_of
 from reconciler.resources.domains import DomainPhase, Gone, Observed, PauseReason
 from reconciler.resources.migrations import (
     ENDED,
@@ -21,6 +22,7 @@ from reconciler.resources.migrations import (
     MigrationSide,
     Progress,
 )
+from reconciler.resources.records import Claim
 
 BRIEFLY = 0.05
 """Seconds that a guest may stand still at first."""
@@ -79,6 +81,14 @@ def goes_on(record: MigrationRecord, node: str, seen: Observed | Gone) -> bool:
     if node != record.source or node in record.ends or isinstance(seen, Gone) or seen.uid != record.uid:
         return False
     return seen.phase is DomainPhase.PAUSED and seen.pause_reason is PauseReason.ISOLATED
+
+
+def spared(record: MigrationRecord, claim: Claim, seen: Observed, source: MigrationSide | None) -> bool:
+    """Whether the target's copy stays although the record orders its end: a person has let it run since, and
+    the master decides anew when it is told."""
+    if seen.phase is not DomainPhase.RUNNING or record.source in record.ends or claim.migration is None:
+        return False
+    return look_of(claim.migration, record.source, source) is not Look.RUNNING
 
 
 def displaced(record: MigrationRecord, look: Look, seen: Observed | Gone) -> bool:

@@ -6,8 +6,9 @@ Invariants (SAFETY rules 5 and 17):
   does not know. So while the source exists it wins, and the target's copy is ended.
 * The source calls at most once: `called` and the phase are written against each other's revisions.
   If it has not called, what is paused on it is another migration's doing, and stays so; unless it runs
-  there, a guest that runs on the target got there otherwise, and goes on. So does one whose run on the source
-  has ended by a migration, whatever became of the call: vcl's own copy would not run.
+  there, a guest that is on the target got there otherwise, and goes on.
+* What runs on the target is a person's doing, and has written since the source stood still. It is ended only
+  for a source that runs too. A source that is paused is not resumed, also not when that guest has moved on.
 * Both hosts are looked at after the source is done: a look counts only if it names the phase Resolving.
 * A claim with two nodes is emptied only with proof for both. What is not known is waited for. That neither
   has the guest says nothing of a third host, to which a person may have moved it meanwhile.
@@ -379,28 +380,41 @@ def _resolve(
         return Wait(
             reason=f"waiting for node {' and node '.join(blind)} to say what it has of the guest{why}"
         )
-    outdated, called = facts.record.outdated, source is not None and source.called
-    moved = source is not None and not called and here is not Look.RUNNING
-    went = source is not None and here is Look.ABSENT and source.exit == ExitReason.MIGRATED
-    foreign = outdated or moved or (went and there is Look.RUNNING)
+    called = source is not None and source.called
+    moved = here is not Look.RUNNING and (there is Look.RUNNING or (source is not None and not called))
+    foreign = facts.record.outdated or moved
     left = _left_over(moving, here, there, heard=_heard(facts), foreign=foreign)
     if left:
         ordered = set(left) <= set(facts.record.ends)
         words = f"waiting for the copy on node {' and node '.join(left)} to be ended"
         return Wait(reason=words) if ordered else End(nodes=left)
+    went_on = _went_on(facts, target)
     if here not in FOUND_GONE:
         words, lost = _kept_words(facts, source), there is Look.DEAD
-        ours = called and (not outdated or there in FOUND_GONE)
+        if here is Look.PAUSED and (there is Look.RUNNING or went_on):
+            words = (
+                f"it was let run on node {moving.target}, so the paused copy is older than its disks: "
+                f"end that with `virsh destroy {facts.record.vm}` on {moving.source}"
+            )
+        ours = called and there in FOUND_GONE and not went_on
         stays = kept(claim, resume=here is Look.PAUSED and ours)
         return Settle(claim=stays, phase=_unsuccessful(facts), message=words, retry=lost)
     if there not in FOUND_GONE and target is not None:
         words = f"it runs on node {moving.target}"
         goes = passed(claim, target, resume=there is Look.READY)
         return Settle(claim=goes, phase=MigrationPhase.SUCCEEDED, message=words)
-    exit = _gone_on(facts, claim, source)
+    exit = ExitReason.MIGRATED if went_on else _gone_on(facts, claim, source)
     then = "another migration has taken it" if exit is ExitReason.MIGRATED else "it is started again"
     words = f"neither node {moving.source} nor node {moving.target} has it any more: {then}"
     return Settle(claim=nobodys(claim, exit, source, target), phase=MigrationPhase.FAILED, message=words)
+
+
+def _went_on(facts: Facts, target: MigrationSide | None) -> bool:
+    """Whether a person has migrated the target's copy on. Without a sign that there was one, what the target
+    tells is of an earlier stay."""
+    if target is None or target.exit != ExitReason.MIGRATED:
+        return False
+    return _heard(facts) or bool(target.clients)
 
 
 def _gone_on(facts: Facts, claim: Claim, source: MigrationSide | None) -> ExitReason | None:

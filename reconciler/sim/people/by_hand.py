@@ -20,7 +20,7 @@ def migrate(
     with vcl's metadata, as soon as its last write has arrived. `target`: one outside of the cluster when it
     is empty; `said`: what the source's hypervisor tells of its end there; `takes`: seconds of copying, for
     which it stands still on both hosts. Raises ValueError when nobody runs it, or the target cannot."""
-    found = _original(cluster, name)
+    found = [it for it in _alive(cluster, name) if it[1].pause is PauseReason.NONE] or _alive(cluster, name)
     if len(found) != 1 or target in dict(_alive(cluster, name)):
         raise ValueError(f"{name} runs on {[host for host, _ in found]}")
     source, guest = found[0]
@@ -58,8 +58,7 @@ def migrate(
             return
         if cluster.site is not None and target:
             cluster.site.moved(guest, copy)
-            for qemu in cluster.site.qemus:
-                qemu.unrecorded |= qemu.incarnation == copy.incarnation
+            _past_vcl(cluster, copy)
         if target:
             _let_run(cluster, target, arriving)
         put(cluster, source, end(held, said))
@@ -78,17 +77,26 @@ def _is_there(cluster: SimCluster, host: str, guest: Guest) -> bool:
     return any(it.life is Life.ALIVE and it.pause is guest.pause for it in same)
 
 
+def _past_vcl(cluster: SimCluster, guest: Guest) -> None:
+    """It writes before any claim names it, and that is not vcl's doing."""
+    for qemu in cluster.site.qemus if cluster.site is not None else ():
+        qemu.unrecorded |= qemu.incarnation == guest.incarnation
+
+
 def _let_run(cluster: SimCluster, host: str, guest: Guest) -> None:
     now = next(it for it in cluster.guests(host) if it.incarnation == guest.incarnation)
     put(cluster, host, replace(now, pause=PauseReason.NONE))
 
 
-def resume(cluster: SimCluster, name: str) -> None:
-    """`virsh resume` of a guest that stands still, unless another host has it too: it is on its way there."""
-    match _original(cluster, name):
+def resume(cluster: SimCluster, name: str, on: str = "") -> None:
+    """`virsh resume` on that host; without one of a guest that stands still, unless another host has it too:
+    it is on its way there."""
+    match [it for it in _alive(cluster, name) if it[0] == on] if on else _original(cluster, name):
         case [(host, guest)]:
             cluster.world.say(f"virsh resume {name} on {host}")
-            put(cluster, host, replace(guest, pause=PauseReason.NONE))
+            if guest.arrival is Arrival.COMPLETE:
+                _past_vcl(cluster, guest)
+            put(cluster, host, replace(guest, pause=PauseReason.NONE, arrival=Arrival.HERE))
 
 
 def destroy(cluster: SimCluster, name: str, on: str = "") -> None:

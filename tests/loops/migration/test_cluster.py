@@ -564,6 +564,56 @@ def test_nor_is_a_guest_started_again_that_has_left_the_cluster_after_such_a_cal
     assert lab.running() == []
 
 
+def resumed_on_the_target(lab: Lab, *, ordered: bool = False, broken: bool = True) -> str:
+    """A person lets the target's whole copy run while vcld is off there, which may have been `ordered` to end
+    it by then; its incarnation."""
+    node = lab.world.node(lab.target)
+    if broken:
+        lab.cluster.wire.breaks["web"] = Stage.CONFIRM
+    at(lab, "migration:End" if ordered else "complete", lambda: lab.world.schedule.call_later(0.0, node.kill))
+    lab.world.run_for(5.0)
+    assert lab.record().ends == ((lab.target,) if ordered else ())
+    by_hand.resume(lab.cluster, "web", lab.target)
+    lab.world.run_for(3.0)
+    (guest,) = lab.cluster.guests(lab.target)
+    return guest.incarnation
+
+
+@pytest.mark.parametrize("ordered", [False, True])
+def test_the_source_is_not_resumed_once_a_person_has_let_the_targets_copy_run(
+    lab: Lab, ordered: bool
+) -> None:
+    """Its memory is older than the disk."""
+    run = resumed_on_the_target(lab, ordered=ordered)
+    lab.world.node(lab.target).start()
+    assert f"`virsh destroy web` on {lab.source}" in lab.until_ended().message
+    lab.world.run_for(30.0)
+    assert lab.running() == [lab.target]
+    by_hand.destroy(lab.cluster, "web", lab.source)
+    lab.until_counting()
+    assert [it.incarnation for it in lab.cluster.guests(lab.claim().node)] == [run]
+
+
+def test_a_guest_goes_on_that_a_person_has_resumed_on_the_target_and_ended_on_the_source(lab: Lab) -> None:
+    run = resumed_on_the_target(lab)
+    by_hand.destroy(lab.cluster, "web", lab.source)
+    lab.world.node(lab.target).start()
+    lab.until_ended()
+    lab.until_counting()
+    assert [it.incarnation for it in lab.cluster.guests(lab.claim().node)] == [run]
+
+
+@pytest.mark.parametrize("broken", [False, True])
+def test_no_copy_runs_beside_one_that_a_person_has_taken_on_from_the_target(lab: Lab, broken: bool) -> None:
+    resumed_on_the_target(lab, broken=broken)
+    by_hand.migrate(lab.cluster, "web", "")
+    lab.world.run_for(2.0)
+    lab.world.node(lab.target).start()
+    lab.until_ended()
+    lab.world.run_for(60.0)
+    assert lab.running() == []
+
+
 def test_a_migration_that_never_began_does_not_resume_what_another_one_has_left_paused(lab: Lab) -> None:
     """That one was made by hand, and the guest may run where it went."""
     (guest,) = lab.cluster.guests(lab.source)

@@ -143,7 +143,10 @@ def told(step: Step) -> str:
         (D, RDY, False, "end r2"),
         (A, INC, False, "end r2"),
         (D, INC, False, "end r2"),
-        (A, RUN, False, "end r2"),
+        # A person has let the target's copy run.
+        (A, RUN, False, "r2 Succeeded"),
+        (D, RUN, False, "r2 Succeeded"),
+        (PAU, RUN, False, "r1 Failed"),
         # Neither has it: it is started again.
         (A, A, True, "nobody Failed"),
         (A, D, True, "nobody Failed"),
