@@ -382,11 +382,9 @@ class Agent:
         domain = await domain_of(context, name, uid, host)
         domain = replace(domain, observed=explained(context, domain.observed, claim))
         domain = await with_clients(self._clients, domain, mine, state)
-        observed = domain.observed
+        observed, age = domain.observed, 0.0
         if isinstance(observed, Observed):
-            if state.last is None or state.last.incarnation != observed.incarnation:
-                state.first_seen = context.clock.monotonic()
-            state.last = observed
+            state.last, age = observed, state.age(observed, context.clock.monotonic())
         lost = views.session_over(context.node, context.session)
         state.change, change_at = due_change(context, record, vm, observed, state)
         departs = context.departs(name)
@@ -422,7 +420,7 @@ class Agent:
                 unknown=domain.unknown,
                 lingering=tuple(sorted({h.client for held in state.lingering for h in held.holders})),
                 intruder=state.intruder,
-                age=context.clock.monotonic() - state.first_seen,
+                age=age,
                 takeable=isinstance(observed, Observed) and context.owns(observed),
                 cut_short=state.last is not None and context.cut_short(name, state.last.incarnation),
                 hung=state.watch.hung,

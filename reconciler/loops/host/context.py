@@ -141,8 +141,8 @@ class VmState:
     conflicts: int = 0
     """Looks in a row that were decided on an old state."""
     last: Observed | None = None
-    first_seen: float = 0.0
-    """When a look first found the run of `last`."""
+    first_seen: tuple[str, float] = ("", 0.0)
+    """The run that a look found last, and when one found it first."""
     guest: GuestInfo = field(default_factory=GuestInfo)
     guest_read_at: float = float("-inf")
     running_since: float | None = None
@@ -168,3 +168,9 @@ class VmState:
     """Making an image for the running guest has failed: what the claim holds for it is let go."""
     disks: tuple[DiskStatus, ...] = ()
     disks_read_at: float = float("-inf")
+
+    def age(self, domain: Observed, now: float) -> float:
+        """Seconds since this run of the domain was first asked about."""
+        if self.first_seen[0] != domain.incarnation:
+            self.first_seen = (domain.incarnation, now)
+        return now - self.first_seen[1]

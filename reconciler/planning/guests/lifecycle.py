@@ -36,9 +36,9 @@ FENCED_AGAIN = 1.0
 LOOK_AGAIN = 2.0
 """Seconds between looks at what depends on who is heard."""
 
-ARRIVES = 60.0
-"""Seconds for which a guest that another host sends may look like a start. One that stays so is what a start
-has left, under a former name of this node."""
+COMES_UP = 60.0
+"""Seconds for which a domain that never ran is waited for: until it has opened its images, or shows that
+another host sends it. One that stays so is what a start has left, perhaps under a former name of the node."""
 
 STOP_AGAIN = 10.0
 """Seconds after which a guest is asked again: one that still boots hears no power button."""
@@ -87,7 +87,7 @@ def _decide(view: VmView) -> Decision:
         return _absent_claimed(view) if mine else _absent_unclaimed(view)
     if not (view.seen.takeable or owned_here(domain, view)):
         return _name_taken(view)
-    brought = never_ran(domain) and domain.node != view.here.node and view.seen.age < ARRIVES
+    brought = never_ran(domain) and domain.node != view.here.node and view.seen.age < COMES_UP
     if brought and not view.here.fenced:
         # By its mark it was made for another node: somebody brings the guest here, and it may be there now.
         return _wait(None, "", view.now + STOP_POLL)

@@ -122,7 +122,7 @@ class Wanted:
 class Seen:
     """What there is of it on this node. `observed` None: unknown, and `unknown` says why. `lingering`: of a
     domain that is gone, the recorded network clients that the storage still lets write; `intruder`: who else
-    has opened an image since before the start."""
+    has opened an image since before the start, or that the domain itself does not."""
 
     observed: Observed | Gone | None
     unknown: str = ""

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from reconciler.sim.guests.guests import Faults, GuestFaults, Life
+from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, Life
+from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import World
 from tests.sim.site.site import Site
@@ -72,3 +73,20 @@ def test_a_creation_that_was_not_answered_keeps_a_fenced_host_out_only_until_it_
         site.awake(host)
         world.run_until(lambda: not site.ceph.bars(host), 200.0, "it is let in")
         assert [guest.life for guest in site.cluster.guests(host)] == [Life.ENDED] * appears
+
+
+def test_a_start_that_a_daemon_has_left_and_that_never_opens_its_image_is_made_again() -> None:
+    with World(seed=3) as world:
+        site = Site(world).started()
+        host = site.owner()
+        site.cluster.hosts[host].suffer(Faults(guests={ALL: GuestFaults(start_delay=8.0)}))
+        by_hand.destroy(site.cluster, "web")
+        world.run_until(lambda: site.cluster.guests(host)[0].life is Life.PENDING, 30.0, "it is being made")
+        world.node(host).kill()
+        site.cluster.hosts[host].suffer(Faults())
+        world.node(host).start()
+        world.run_for(30.0)
+        assert site.alive_on(host)
+        assert site.on(host) == []
+        counted = site.counter()
+        world.run_until(lambda: site.counter() > counted + 5, 120.0, "the guest counts on")

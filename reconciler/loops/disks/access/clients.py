@@ -14,7 +14,7 @@ from dataclasses import replace
 from reconciler.loops.disks.access.client_records import known_of
 from reconciler.loops.host.context import Held, NodeContext, VmState
 from reconciler.planning.disks.unlocking import identified, way_past, whose
-from reconciler.planning.guests.lifecycle import is_of_earlier_run, never_ran
+from reconciler.planning.guests.lifecycle import COMES_UP, is_of_earlier_run, never_ran
 from reconciler.resources import keys
 from reconciler.resources.domains import Observed
 from reconciler.resources.errors import ControllerUnavailable, DiskError, ImageInUse, PoolUnavailable
@@ -35,7 +35,8 @@ class NetworkClients:
         """The domain with the network clients of its images (identities) among its `clients`.
 
         While it never ran they are read afresh; state.intruder then says who else has opened an image since
-        it was looked at before the start. Raises ControllerUnavailable while its own are not there yet.
+        it was looked at before the start, or that its own client does not come. Raises ControllerUnavailable
+        while its own are not there yet.
         """
         state.intruder = ""
         if claim is not None and is_of_earlier_run(claim, observed):
@@ -55,9 +56,10 @@ class NetworkClients:
         found = [await self._read(identity) for identity in sorted(wanted)]
         for held in found:
             if not held.holders:
-                raise ControllerUnavailable(
-                    f"{observed.name} has not opened its image {held.identity} yet, as far as Ceph says"
-                )
+                why = f"{observed.name} has not opened its image {held.identity} yet, as far as Ceph says"
+                if not never_ran(observed) or state.age(observed, self._context.clock.monotonic()) < COMES_UP:
+                    raise ControllerUnavailable(why)
+                state.intruder = why
             if never_ran(observed) and len({holder.client for holder in held.holders}) > 1:
                 state.intruder = self._story(held.identity, held.holders)
         # What has run may have a copy on another node, which must not be cut off with it.
