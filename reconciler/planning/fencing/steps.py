@@ -202,10 +202,14 @@ def order_of(facts: FenceFacts, record: FenceRecord) -> FenceOrder:
 def still_missing(facts: FenceFacts, record: FenceRecord) -> tuple[str, ...]:
     """What keeps each VM from being started elsewhere, one line each, VMs in the order of their names."""
     words = []
+    # Sessions that an older store has lost: nothing shows that it is the machine that was fenced.
+    known = {record.boot_id, machine_of(facts.session).boot_id}
+    unknown = facts.empty and facts.alive and known.isdisjoint(facts.alive)
+    cure = f"; the store does not know the boot that says it is empty: reboot {record.node}"
     for vm, claim in sorted(facts.claims.items()):
         left = unproven(needs_of(claim, facts.pools), record, claim, facts.alive)
         if left:
-            words.append(f"{vm}: {missing_words(left, record, facts.alive)}")
+            words.append(f"{vm}: {missing_words(left, record, facts.alive)}{cure if unknown else ''}")
     return tuple(words)
 
 

@@ -64,7 +64,8 @@ class Technicians:
     def _breaks(self, host: str) -> None:
         """Only while all others take part: two at once can leave nobody who could be master."""
         cluster = self._cluster
-        ready = not self._wrong_names() and all(cluster.loops(n) for n in cluster.hosts if n != host)
+        others = (cluster.loops(n) and not self._barred(n) for n in cluster.hosts if n != host)
+        ready = not self._wrong_names() and all(others)
         if host not in self._broken and ready:
             self._broken.add(host)
             cluster.world.say(f"{host} is broken, and is replaced")
@@ -147,6 +148,7 @@ class Technicians:
         its wrong name back: with another id it would be neither node."""
         cluster = self._cluster
         cluster.world.schedule.call_later(5 * PAUSE, self._look)
+        self._boot_when_told()
         waiting = [host for host in sorted(cluster.hosts) if self._waits(host)]
         others = [name for name in sorted(cluster.hosts) if cluster.loops(name) is not None]
         if len(others) <= len(cluster.world.storage.cluster.list(keys.MEMBERS).items) // 2:
@@ -159,6 +161,13 @@ class Technicians:
         for host in waiting:
             self._say_down(host, others[0], cluster.world.node(host).power_on)
         self._forget_wrong_names(others)
+
+    def _boot_when_told(self) -> None:
+        for host in sorted(self._cluster.hosts):
+            value, machine = stored(self._cluster, keys.fence(host)), self._cluster.world.node(host)
+            if value is not None and machine.on and f"reboot {host}" in str(load(FenceRecord, value).missing):
+                machine.power_off()
+                machine.power_on()
 
     def _forget_wrong_names(self, others: list[str]) -> None:
         """Those that no host has any more, on the first of these hosts."""

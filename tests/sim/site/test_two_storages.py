@@ -20,7 +20,7 @@ from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.ports import SiteFencer
 from reconciler.sim.world import NodePorts, World
 from reconciler.testing.confirming import manual_fencer
-from tests.loops.people import pool
+from tests.loops.people import pool, put_back
 from tests.sim.site.site import Site
 
 FILES = pool("files", "/files").encode()
@@ -143,3 +143,25 @@ def test_a_host_that_has_booted_before_the_blocklist_reaches_it_is_believed_and_
         world.run_until(lambda: site.record(victim) is None, 60.0, "its host is back")
         world.run_for(10.0)
         assert len(world.log.said("FencingBegun")) == 1, "its lease stood still only while it was shut out"
+
+
+@pytest.mark.slow
+def test_a_fenced_host_whose_boot_an_older_store_does_not_know_is_told_to_boot_again() -> None:
+    with World(seed=3) as world:
+        site = Site(world, fencers=fencers, vm=VM, others=(FILES,), audited=False).started()
+        victim, backup = site.owner(), world.storage.cluster.backup()
+        world.node(victim).power_off()
+        world.node(victim).power_on()
+        world.run_for(20.0)
+        site.vanish(victim)
+        world.run_until(lambda: site.ceph.bars(victim), 60.0, "it is shut out")
+        put_back(site.cluster, backup, but=victim)
+        site.awake(victim)
+        world.node(victim).start()
+        world.run_for(60.0)
+        assert f"reboot {victim}" in site.record(victim).missing[0]
+        counted, site.cluster.hosts[victim].accepts = site.counter(), True
+        world.node(victim).power_off()
+        world.node(victim).power_on()
+        world.run_until(lambda: site.counter() > counted + 5, 120.0, "the guest counts on")
+        world.run_until(lambda: site.record(victim) is None, 60.0, "its host is back")
