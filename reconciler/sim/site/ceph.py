@@ -185,6 +185,8 @@ class SiteCeph:
             return "the target does not reach its images"
         if self.bars(host):
             return "the target may not open its images: it is blocklisted"
+        if missing := [name.spec for name in names if name not in self.images.images]:
+            return f"there is no image {missing[0]}"
         for name in names:
             self.started(host, guest.name, guest.incarnation, (name,))
         return ""
