@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from reconciler.loops.disks.identities import files_of_pools, identity_of
 from reconciler.loops.disks.past import look
 from reconciler.loops.host.context import NodeContext
+from reconciler.planning.disks.preparing import Template
 from reconciler.planning.disks.purging import clones_of
 from reconciler.planning.guests.whereabouts import TO_HEAR, Nodes, awaited, is_file, unheard
 from reconciler.resources import keys
@@ -99,6 +100,19 @@ async def refuse_unheard(context: NodeContext, vm: str, disk: str, pool: str, im
             f"disk '{disk}': {pool}/{image} is older than what the store knows, and a guest on {silent}, not "
             "heard since, may write to it",
             cure=TO_HEAR,
+        )
+
+
+async def refuse_source(context: NodeContext, template: Template) -> None:
+    """Raises ImageInUse for a file that a disk is to be made of while a guest without a record writes to it,
+    or one on a host that was not heard may: an Image protects it only in the store that has the Image."""
+    if context.whereabouts is None or not template.identity or not is_file(template.identity):
+        return
+    await refuse_written(context, [template.identity])
+    silent = ", ".join(unheard(context.whereabouts.nodes()))
+    if silent and await files_of_pools(context, [template.path], shared=True):
+        raise ImageInUse(
+            f"a guest on {silent}, not heard since, may write to the template {template.path}", cure=TO_HEAR
         )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.identities import identity_of, with_former
-from reconciler.loops.disks.image_holders import refuse_own, refuse_unheard, refuse_written
+from reconciler.loops.disks.image_holders import refuse_own, refuse_source, refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.past import past_of
 from reconciler.loops.disks.quiet import Quiet
@@ -355,9 +355,9 @@ class DiskWork:
                 assert isinstance(backend, SnapshotPool)
                 await backend.revert(item.image, snapshot, share)
             case Make(content=content):
-                placing = self._placing(record, item)
-                await refuse_written(self._context, [placing.parent] if placing.parent else [])
-                await self.records.begin(placing)
+                if isinstance(content, CloneOf) and item.template is not None:
+                    await refuse_source(self._context, item.template)
+                await self.records.begin(self._placing(record, item))
                 try:
                     await backend.create(
                         item.image,

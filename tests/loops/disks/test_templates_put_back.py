@@ -83,3 +83,20 @@ def test_a_template_is_not_written_while_its_clone_is_in_a_directory_of_another_
     people.delete("golden", kind=Kind.IMAGE)
     people.save("golden", vm("golden", ROOT, nodeSelector="{at: r1}"))
     people.says("golden", "would write to an image on which local/clone.root is built")
+
+
+@pytest.mark.parametrize("format", ["qcow2", "raw"])
+def test_nothing_is_made_of_a_template_that_a_guest_on_an_unheard_host_may_write_to(
+    people: Templates, format: str
+) -> None:
+    backup = people.world.storage.cluster.backup()
+    people.save("golden", vm("golden", ROOT))
+    people.runs("golden", "/files/golden.root.raw")
+    home = people.home("golden")
+    people.put_back(backup, but=home)
+    people.save("image", IMAGE)
+    people.save(
+        "clone", vm("clone", f"{{name: root, pool: files, format: {format}, source: {{image: golden}}}}")
+    )
+    people.says("clone", f"a guest on {home}, not heard since, may write to")
+    assert not [path for path in people.files.files if "clone" in path]
