@@ -18,7 +18,7 @@ from reconciler.loops.migration.master import Migrations
 from reconciler.loops.migration.rebalancing import Rebalancer, RebalancerContext, Situation
 from reconciler.loops.migration.requests import Ask, new_migration
 from reconciler.loops.placement.context import MasterContext
-from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm
+from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm, runs
 from reconciler.loops.placement.writes import placed_status
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.placement.desired import Wish
@@ -300,6 +300,8 @@ class Master:
         claim, spec = context.views.claim(move.vm), context.views.vm(move.vm)
         if claim is None or spec is None or claim.node != move.source or not self._stands(move.vm):
             return
+        if not runs(claim):
+            return  # until its start has succeeded, or failed
         drain = context.views.node_in_force(move.source).drain or ""
         at = cache.revision_of(keys.claim(move.vm))
         # One for each run of the VM on the node and each try: two masters cannot ask twice.

@@ -85,6 +85,7 @@ def records_of(
     binding = views.binding(name)
     needs = needs_of(record.metadata, vm, views.cluster_spec().default_pool)
     writable = any(not disk.read_only for disk in vm.disks)
+    failures = views.failures(name, now)
     return VmRecords(
         metadata=record.metadata,
         spec=vm,
@@ -94,10 +95,11 @@ def records_of(
         purge=purges(record, vm) and writable,
         homes=homes,
         failed={
-            node: FailedOn(count=failures.count, why=in_words(failures))
-            for node, failures in views.failures(name, now).items()
-            if failures.given_up
+            node: FailedOn(count=each.count, why=in_words(each))
+            for node, each in failures.items()
+            if each.given_up
         },
+        failing=binding is not None and binding.node in failures and not runs(claim),
         paused=views.intent(name).paused,
         started=_started(views, name, claim),
         needs=needs,
@@ -108,9 +110,14 @@ def records_of(
     )
 
 
+def runs(claim: Claim | None) -> bool:
+    """Whether its start has come to an end on some node, by the record."""
+    return claim is not None and bool(claim.node) and claim.phase is ClaimPhase.RUNNING
+
+
 def _started(views: Views, name: str, claim: Claim | None) -> VirtualMachineSpec | None:
     """What the running guest has; None when none runs, or nothing is known of it."""
-    if claim is None or not claim.node or claim.phase is not ClaimPhase.RUNNING:
+    if claim is None or not runs(claim):
         return None
     try:
         return views.started_with(name, claim.uid)
@@ -122,8 +129,7 @@ def outgrown(views: Views, name: str) -> bool:
     """Whether the VM's next run needs a word of the master first: it was placed as another spec asked for."""
     record, vm = views.spec_record(Kind.VIRTUAL_MACHINE, name), views.vm(name)
     claim, binding = views.claim(name), views.binding(name)
-    runs = claim is not None and claim.node and claim.phase is ClaimPhase.RUNNING
-    if record is None or vm is None or binding is None or binding.needs is None or runs:
+    if record is None or vm is None or binding is None or binding.needs is None or runs(claim):
         return False
     needs = needs_of(record.metadata, vm, views.cluster_spec().default_pool)
     return outdated(binding, record.metadata.uid, needs)

@@ -278,7 +278,7 @@ def _begin(facts: Facts) -> Step:
     if record.source == record.target:
         return Refuse(reason=f"it is on node {record.target} already")
     if claim.phase is not ClaimPhase.RUNNING:
-        return Wait(reason="it is being started")
+        return Refuse(reason="it is being started anew", retry=True)
     if facts.obstacle:
         return Refuse(reason=facts.obstacle, retry=True)
     if claim.migration is not None:

@@ -47,7 +47,8 @@ class Way(StrEnum):
 class Guest:
     """A VM as evictions see it. `paused`: by a person. `immovable`: why it cannot be migrated, empty when it
     can; `tries`: how that went in this drain. `leaving`: the node that still has it, while it is on its way
-    to the node of its demand; `note`: how that goes. `claimed`: a node has it."""
+    to the node of its demand; `note`: how that goes. `claimed`: a node has it. `failing`: its start fails, so
+    it has no memory to lose."""
 
     demand: VmDemand
     strategy: EvictionStrategy
@@ -57,6 +58,7 @@ class Guest:
     note: str = ""
     tries: Tries = field(default_factory=Tries)
     claimed: bool = True
+    failing: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,6 +95,8 @@ def way_of(guest: Guest) -> tuple[Way | None, str]:
     match guest.strategy:
         case EvictionStrategy.NONE:
             return None, STAYS
+        case _ if guest.failing:
+            return Way.RESTART, ""
         case EvictionStrategy.LIVE_MIGRATE:
             return (
                 (None, f"it cannot be migrated: {guest.immovable}") if guest.immovable else (Way.MIGRATE, "")

@@ -35,6 +35,8 @@ class VmRecords:
     homes: tuple[str, ...] = ()
     failed: Mapping[str, FailedOn] = field(default_factory=dict)
     """The nodes that gave it up."""
+    failing: bool = False
+    """It does not run, and its start has failed on the node that it is bound to."""
     paused: bool = False
     """By a person."""
     needs: Needs | None = None
@@ -245,6 +247,7 @@ def guest_of(records: VmRecords, demand: VmDemand) -> Guest:
     return Guest(
         demand=demand,
         strategy=records.spec.eviction_strategy,
+        failing=records.failing,
         paused=records.paused,
         immovable=records.cannot_migrate,
         tries=records.tries,

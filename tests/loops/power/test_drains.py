@@ -16,7 +16,7 @@ from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord
-from reconciler.resources.records import Claim, load
+from reconciler.resources.records import Binding, Claim, load
 from reconciler.sim.controller import DummyController
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, Life
 from reconciler.sim.guests.wire import Stage
@@ -255,6 +255,23 @@ def test_a_migration_that_failed_is_made_good(site: Site, strategy: str, restart
     assert (started(site) != runs) is restarted
     ends = [record.phase for record in sorted(migrations(site), key=lambda each: each.requested)]
     assert ends == [MigrationPhase.FAILED, *([] if restarted else [MigrationPhase.SUCCEEDED])]
+
+
+@pytest.mark.parametrize("strategy", ["LiveMigrateIfPossible", "LiveMigrate"])
+@pytest.mark.parametrize("claimed", [False, True])
+def test_a_vm_that_fails_to_start_does_not_hold_up_a_drain(site: Site, strategy: str, claimed: bool) -> None:
+    """Its manifest is at fault, so no other node is tried by itself."""
+    fails = Faults(guests={ALL: GuestFaults(start_failures=1000, failure_reason="InvalidDomainXML")})
+    for host in site.cluster.hosts.values():
+        host.suffer(fails)
+    disks = "[]" if claimed else "[{name: root, pool: misspelt, size: 1Gi}]"
+    site.cluster.save("r2", "web.yaml", manifest("web", evictionStrategy=strategy, disks=disks))
+    site.world.run_for(10.0)
+    key = keys.binding("web")
+    home = load(Binding, site.world.storage.cluster.get([key])[key].value).node
+    assert site.owner("web") == (home if claimed else "")
+    site.ask("r2", NodeVerb.DRAIN, home)
+    site.world.run_until(lambda: site.drain(home).get("phase") == "Drained", 30.0, "it is empty")
 
 
 @pytest.mark.parametrize("what", ["cordon", "daemon"])

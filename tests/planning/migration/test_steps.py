@@ -307,7 +307,7 @@ def test_fencing_one_host_leaves_the_other() -> None:
         (replace(FIRST, claim=replace(HELD, node="r3")), "Refuse"),
         (replace(FIRST, claim=replace(HELD, uid="another")), "Refuse"),
         (replace(FIRST, record=replace(ASKED, target="r1")), "Refuse"),
-        (replace(FIRST, claim=replace(HELD, phase=ClaimPhase.STARTING)), "wait"),
+        (replace(FIRST, claim=replace(HELD, phase=ClaimPhase.STARTING)), "Refuse"),
         (replace(FIRST, claim=BOTH), "wait"),
         (replace(FIRST, record=replace(ASKED, phase=MigrationPhase.FAILED)), "wait"),
         (at(MigrationPhase.RUNNING, claim=HELD), "Refuse"),
