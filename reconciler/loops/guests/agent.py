@@ -38,6 +38,7 @@ from reconciler.loops.host.context import NodeContext, VmState
 from reconciler.loops.host.workqueue import WorkQueue
 from reconciler.loops.migration.host import MigrationHost
 from reconciler.loops.placement.input import outgrown
+from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.planning.backoff import FIRST, delay
 from reconciler.planning.guests.hangs import interrupted
 from reconciler.planning.guests.lifecycle import decide, leaves
@@ -421,6 +422,7 @@ class Agent:
                 lingering=tuple(sorted({h.client for held in state.lingering for h in held.holders})),
                 intruder=state.intruder,
                 age=age,
+                dated=mine is not None and of_older_store(views, keys.claim(name)),
                 takeable=isinstance(observed, Observed) and context.owns(observed),
                 cut_short=state.last is not None and context.cut_short(name, state.last.incarnation),
                 hung=state.watch.hung,

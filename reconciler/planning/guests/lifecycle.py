@@ -200,7 +200,8 @@ def _present(view: VmView, domain: Observed) -> Decision:
         return _destroy(Phase.STOPPING, "this node was fenced")
     if domain.phase is DomainPhase.CRASHED:
         return _destroy(Phase.FAILED, "the guest crashed")
-    if claim.stilled and domain.phase is DomainPhase.RUNNING and view.now >= view.memory.thaw_at:
+    unsure = view.seen.dated and domain.agent_connected and view.memory.thawed != domain.incarnation
+    if (claim.stilled or unsure) and domain.phase is DomainPhase.RUNNING and view.now >= view.memory.thaw_at:
         # Before anything is asked of it: with file systems that stand still it cannot even power off.
         return Decision(step=Step.THAW, phase=Phase.RUNNING, message="its file systems go on")
     if view.seen.cut_short and not claim.cut_short and not never_ran(domain):

@@ -73,6 +73,8 @@ class Memory:
     destroyed: float = float("-inf")
     stilled: bool = False
     thaw_at: float = 0.0
+    thawed: str = ""
+    """The incarnation whose file systems were told to go on."""
     failed: Step | None = None
     """What failed last: it is not done again before `retry_at`."""
     failed_at: float = 0.0
@@ -130,6 +132,8 @@ class Seen:
     intruder: str = ""
     age: float = 0.0
     """Seconds since this daemon first saw this run of the domain."""
+    dated: bool = False
+    """Its claim is of an older store, which may not know that its file systems stand still."""
     takeable: bool = False
     """The domain carries a mark of this cluster, or of one that the node belonged to, if of another node."""
     cut_short: bool = False

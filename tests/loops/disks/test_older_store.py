@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pytest
 
@@ -377,3 +378,17 @@ def test_what_would_refuse_a_start_does_not_keep_a_guest_from_being_taken_over(
     assert people.stored(keys.place(load(Claim, people.stored(keys.claim("db"))).uid, "root"))
     people.delete("db", purge=False)
     assert people.disks("db") == ()
+
+
+@pytest.mark.parametrize("known", [True, False], ids=["the store has its run", "it is taken over"])
+def test_a_guest_goes_on_that_stood_still_for_a_snapshot_which_the_store_has_lost(
+    people: People, known: bool
+) -> None:
+    before = people.world.storage.cluster.backup()
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    home, backup = people.home("db"), people.world.storage.cluster.backup() if known else before
+    (guest,) = (it for it in people.cluster.guests(home) if it.name == "db")
+    by_hand.put(people.cluster, home, replace(guest, frozen=True))
+    people.put_back(backup)
+    assert (guest.incarnation, False) in [(it.incarnation, it.frozen) for it in people.cluster.guests(home)]

@@ -162,8 +162,9 @@ class Actions:
 
     async def _thaw(self, job: Job) -> None:
         """After a snapshot, also one that an earlier vcld had begun."""
-        claim, context = job.view.claim, self._context
+        claim, domain, context = job.view.claim, job.view.seen.observed, self._context
         assert claim is not None
+        assert isinstance(domain, Observed)
         controller = context.controllers.get(claim.controller)
         guest = controller.guest if controller is not None else None
         try:
@@ -177,8 +178,9 @@ class Actions:
             job.state.memory = replace(job.state.memory, thaw_at=again)
             asyncio.get_running_loop().call_later(THAW_AGAIN, self._requeue, job.name)
             return
-        job.state.memory = replace(job.state.memory, thaw_at=0.0)
-        await commit_claim(context, job, replace(claim, stilled=False))
+        job.state.memory = replace(job.state.memory, thaw_at=0.0, thawed=domain.incarnation)
+        if claim.stilled:
+            await commit_claim(context, job, replace(claim, stilled=False))
 
     async def _reset(self, job: Job) -> None:
         """First the reset, then the word that it was: one that is cut off in between is done once more."""

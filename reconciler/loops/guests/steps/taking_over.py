@@ -16,6 +16,7 @@ from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.guests.steps.claims import Job, commit_claim, disk_claims, held_by
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.guests.adopting import as_it_runs
+from reconciler.planning.guests.whereabouts import asks
 from reconciler.ports.controller import Adopter
 from reconciler.resources import keys
 from reconciler.resources.devices import device_key, images_in
@@ -109,6 +110,7 @@ def _claim(context: NodeContext, job: Job, disks: tuple[str, ...], clients: Iter
         restart=intent.restart,
         reset=intent.reset,
         resume=intent.resume,
+        stilled=bool(domain.agent_connected) and not asks(former),  # the record that said so may be lost
         controller=job.vm.controller,
         claimed=context.clock.wall(),
     )
