@@ -94,12 +94,17 @@ def test_a_copying_that_still_goes_on_is_broken_off_and_costs_no_restart(lab: La
     assert runs(lab) == before
 
 
-def test_an_old_order_to_end_the_targets_copy_does_not_hit_the_guest(lab: Lab) -> None:
+@pytest.mark.parametrize("paused", [False, True])
+def test_an_old_order_to_end_the_targets_copy_does_not_hit_the_guest(lab: Lab, paused: bool) -> None:
     lab.cluster.wire.breaks["web"] = Stage.CONFIRM
     backup = saved(lab, lambda record: record.ends == (lab.target,))
     move(lab, lab.target)
+    if paused:
+        lab.tell(Verb.PAUSE)
+        lab.world.run_until(lambda: not lab.running(), 10.0, "it is paused")
     before = runs(lab)
     put_back(lab.cluster, backup, audits=lab.invariants)
+    lab.tell(Verb.RESUME)
     lab.until_counting()
     assert runs(lab) == before
 
