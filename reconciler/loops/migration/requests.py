@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm
+from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm, runs
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer, conflicts
 from reconciler.planning.migration.steps import Wanted, request_migration
@@ -24,7 +24,7 @@ from reconciler.resources.errors import ConflictError, NotFound
 from reconciler.resources.infrastructure import WhenSlow
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, CancelRecord, MigrationRecord
-from reconciler.resources.records import Claim, ClaimPhase, dump
+from reconciler.resources.records import Claim, dump
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
 BY_HAND = "asked for by `vcl migrate`"
@@ -117,8 +117,7 @@ class MigrationRequests:
                 cure=f"`vcl migrate {vm} --cancel` ends that",
             )
         claim = records.claim
-        runs = claim is not None and claim.node and claim.phase is ClaimPhase.RUNNING
-        if not runs or records.desired.wish is not Wish.RUN:
+        if not runs(claim) or records.desired.wish is not Wish.RUN:
             raise ConflictError(
                 f"virtualmachine '{vm}' does not run", cure=f"`vcl describe vm {vm}` says how it is"
             )
