@@ -47,8 +47,8 @@ class Way(StrEnum):
 class Guest:
     """A VM as evictions see it. `paused`: by a person. `immovable`: why it cannot be migrated, empty when it
     can; `tries`: how that went in this drain. `leaving`: the node that still has it, while it is on its way
-    to the node of its demand; `note`: how that goes. `claimed`: a node has it. `failing`: its start fails, so
-    it has no memory to lose."""
+    to the node of its demand; `note`: how that goes, or what comes before. `claimed`: a node has it; if none
+    does, or it is `failing` to start, it has no memory to lose."""
 
     demand: VmDemand
     strategy: EvictionStrategy
@@ -95,7 +95,7 @@ def way_of(guest: Guest) -> tuple[Way | None, str]:
     match guest.strategy:
         case EvictionStrategy.NONE:
             return None, STAYS
-        case _ if guest.failing:
+        case _ if guest.failing or not guest.claimed:
             return Way.RESTART, ""
         case EvictionStrategy.LIVE_MIGRATE:
             return (

@@ -17,7 +17,7 @@ from reconciler.planning.placement.needs import outdated
 from reconciler.planning.placement.placing import FailedOn, NamedConstraint, NodeView, VmDemand, place
 from reconciler.resources.devices import HELD
 from reconciler.resources.migrations import MigrationRecord
-from reconciler.resources.records import Binding, Claim, Needs, ObjectMeta
+from reconciler.resources.records import Binding, Claim, ClaimPhase, Needs, ObjectMeta
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
 
@@ -252,9 +252,18 @@ def guest_of(records: VmRecords, demand: VmDemand) -> Guest:
         immovable=records.cannot_migrate,
         tries=records.tries,
         leaving=records.claim.node if records.claim is not None and moving(records) else None,
-        note=migrating_words(records),
+        note=migrating_words(records) or (STARTING if _starts(records) else ""),
         claimed=_owned(records),
     )
+
+
+STARTING = "it is being started, and leaves after that"
+
+
+def _starts(records: VmRecords) -> bool:
+    """Whether its start is under way where it is to run, and has not failed."""
+    begun = records.claim is not None and _owned(records) and records.claim.phase is not ClaimPhase.RUNNING
+    return begun and not (records.failing or moving(records))
 
 
 def moving(records: VmRecords) -> bool:

@@ -64,7 +64,9 @@ def _going_on(
     for guest in guests:
         vm = guest.demand.name
         if vm in begun:
-            waiting.append(DrainWait(vm=vm, reason=f"it goes to {begun[vm].target}", going=True))
+            waiting.append(
+                DrainWait(vm=vm, reason=guest.note or f"it goes to {begun[vm].target}", going=True)
+            )
         elif guest.leaving == name:
             waiting.append(
                 DrainWait(vm=vm, reason=guest.note or f"it goes to {guest.demand.node}", going=True)

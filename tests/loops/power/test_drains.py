@@ -17,9 +17,9 @@ from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord
 from reconciler.resources.records import Binding, Claim, load
-from reconciler.sim.controller import DummyController
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, Life
 from reconciler.sim.guests.wire import Stage
+from reconciler.sim.people import by_hand
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
@@ -84,12 +84,7 @@ class Site:
 
     def refuse_shutdown(self, node: str) -> None:
         """The node's guests ignore the power button from now on."""
-        faults = Faults(guests={ALL: GuestFaults(refuses_shutdown=True)})
-        loops = self.cluster.loops(node)
-        assert loops is not None
-        dummy = loops.ports.controllers["dummy"]
-        assert isinstance(dummy, DummyController)
-        self.cluster.hosts[node].faults = dummy.hypervisor.faults = faults
+        self.cluster.hosts[node].suffer(Faults(guests={ALL: GuestFaults(refuses_shutdown=True)}))
 
     def _intents(self, on: str) -> Intents:
         loops = self.cluster.loops(on)
@@ -271,6 +266,32 @@ def test_a_vm_that_fails_to_start_does_not_hold_up_a_drain(site: Site, strategy:
     home = load(Binding, site.world.storage.cluster.get([key])[key].value).node
     assert site.owner("web") == (home if claimed else "")
     site.ask("r2", NodeVerb.DRAIN, home)
+    site.world.run_until(lambda: site.drain(home).get("phase") == "Drained", 30.0, "it is empty")
+
+
+def test_a_vm_that_waits_for_a_persons_word_does_not_hold_up_a_drain_and_goes_on_waiting(site: Site) -> None:
+    site.run("web")
+    home = site.owner("web")
+    by_hand.migrate(site.cluster, "web", "")
+    site.world.run_until(lambda: site.world.log.said("vcl retry web"), 30.0, "it is missed")
+    site.ask("r2", NodeVerb.DRAIN, home)
+    site.world.run_until(lambda: site.drain(home).get("phase") == "Drained", 30.0, "it is empty")
+    site.world.run_for(60.0)
+    assert not site.owner("web")
+    site.tell("r2", Verb.RETRY, "web")
+    site.world.run_until(lambda: site.owner("web") not in ("", home), 30.0, "it starts elsewhere")
+
+
+def test_a_drain_says_that_it_waits_for_a_start(site: Site) -> None:
+    for host in site.cluster.hosts.values():
+        host.suffer(Faults(guests={ALL: GuestFaults(start_delay=5.0)}))
+    site.run("web")
+    home = site.owner("web")
+    site.ask("r2", NodeVerb.DRAIN, home)
+    site.world.run_for(1.0)
+    assert site.drain(home)["waiting"] == [
+        {"vm": "web", "reason": "it is being started, and leaves after that", "going": True}
+    ]
     site.world.run_until(lambda: site.drain(home).get("phase") == "Drained", 30.0, "it is empty")
 
 
