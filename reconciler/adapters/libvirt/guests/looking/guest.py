@@ -80,7 +80,7 @@ class LibvirtGuest:
 
     async def thaw(self, name: str, *, timeout: float) -> None:
         """See GuestFreezer."""
-        await self._still(name, timeout, lambda domain: int(domain.fsThaw()), "thaw")
+        await self._still(name, timeout, _thaw, "thaw")
 
     async def _still(
         self, name: str, timeout: float, ask: Callable[[libvirt.virDomain], int], what: str
@@ -118,6 +118,17 @@ def _ask_agent(
         if not failures.is_answer(error):
             raise
         raise ControllerUnavailable(f"the guest's agent did not {what}: {failures.text(error)}") from error
+
+
+def _thaw(domain: libvirt.virDomain) -> int:
+    """An agent without that command has frozen nothing: who blocks one blocks both. libvirt has no code
+    for that, only the agent's words."""
+    try:
+        return int(domain.fsThaw())
+    except libvirt.libvirtError as error:
+        if not any(words in failures.text(error) for words in ("has been disabled", "has not been found")):
+            raise
+        return 0
 
 
 def _ping(connection: libvirt.virConnect, boots: Boots, name: str, seconds: int) -> AgentPing:

@@ -17,7 +17,7 @@ from reconciler.domainxml import metadata
 from reconciler.domainxml.parse import parse, serialize
 from reconciler.ports.controller import Adopter, Controller, GuestFreezer
 from reconciler.resources.domains import AttachedDisk, ExitReason, Gone, StartRequest
-from reconciler.resources.errors import AlreadyExists, NotFound
+from reconciler.resources.errors import AlreadyExists, ControllerUnavailable, NotFound
 from reconciler.resources.virtualmachine import CloudInit, DiskFormat
 from reconciler.testing.domains import Domains
 
@@ -240,3 +240,24 @@ async def test_a_guest_writes_nothing_while_its_file_systems_are_frozen(
         await controller.guest.thaw("stands", timeout=15.0)
     written = await says(controller, "stands", r"(?s).*file (\d+)")
     await says(controller, "stands", rf"file {int(written[1]) + 1}")
+
+
+@pytest.mark.linux
+async def test_an_agent_that_may_not_freeze_has_nothing_to_thaw(
+    controller: Controller, domains: Domains, vm: Callable[..., StartRequest]
+) -> None:
+    request, guest = vm("refuses"), controller.guest
+    assert request.spec.boot is not None
+    assert isinstance(guest, GuestFreezer)
+    cmdline = f"{request.spec.boot.cmdline} vcl.blocked=guest-fsfreeze-freeze,guest-fsfreeze-thaw"
+    spec = replace(request.spec, boot=replace(request.spec.boot, cmdline=cmdline))
+    await boot(domains, replace(request, spec=spec))
+    await says(controller, "refuses", "tick 1")
+
+    async def has_an_agent() -> bool | None:
+        return (await domains.seen("refuses")).agent_connected or None
+
+    assert await domains.eventually(has_an_agent)
+    with pytest.raises(ControllerUnavailable, match="has been disabled"):
+        await guest.freeze("refuses", timeout=15.0)
+    await guest.thaw("refuses", timeout=15.0)
