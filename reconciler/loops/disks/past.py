@@ -74,9 +74,12 @@ async def _under_other_names(context: NodeContext, record: SpecRecord, disk: Dis
     named = (
         {(pool_of(each, default), each.image_name(name)) for each in vm.disks} if vm is not None else set()
     )
+    own = await _recorded(context, name, record.metadata.uid, named)
+    # First what this disk would be under the other one's name: the question offers that.
+    own.sort(key=lambda place: replace(disk, name=place.disk).image_name(name) != place.image)
     found = [
         Old(whose=f"its disk '{place.disk}' until now", pool=place.pool, image=place.image)
-        for place in await _recorded(context, name, record.metadata.uid, named)
+        for place in own
         if not place.left
     ]
     before = record.instead

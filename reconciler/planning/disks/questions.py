@@ -110,9 +110,9 @@ def _ask(disk: Disk, new: str, choice: str, past: Past) -> None:
     if not past.others or disk.replaces in {old.where for old in past.others}:
         return
     told = "; ".join(f"{old.where} ({old.whose})" for old in past.others)
-    first = past.others[0]
+    first, which = past.others[0], "the first" if past.others[1:] else "that one"
     raise DiskInQuestion(
         f"disk '{disk.name}' would be {new}, and its data may be in {told}",
-        cure=f"to go on with that one, write `pool: {first.pool}, image: {first.image}` in the disk; for "
+        cure=f"to go on with {which}, write `pool: {first.pool}, image: {first.image}` in the disk; for "
         f"{choice}, `replaces: {first.where}`",
     )

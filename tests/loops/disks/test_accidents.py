@@ -51,6 +51,15 @@ def test_a_disk_under_another_name_is_asked_about_and_kept(people: People) -> No
     assert sorted(people.files.files) == ["/files/web.root.raw"]
 
 
+def test_of_two_disks_that_went_the_one_whose_image_follows_its_name_is_offered(people: People) -> None:
+    people.save("web", vm("web", ROOT, DATA))
+    people.runs("web", "/files/web.root.raw", "/files/data.raw")
+    people.save("web", vm("web", ROOT.replace("root", "system")))
+    people.power_cut("web")
+    asked = people.says("web", "disk 'system'", "files/web.root (its disk 'root'", "files/data (its disk")
+    assert "to go on with the first, write `pool: files, image: web.root`" in asked
+
+
 def test_a_disk_that_is_renamed_just_after_it_was_moved_is_asked_about(people: People) -> None:
     """Its new image is there, and the VM has not got as far as to record that."""
     people.save("new", pool("new", "/new"))
