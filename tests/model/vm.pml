@@ -54,10 +54,10 @@
 #define BOTH_PROVEN 1      /* the claim of a migration is emptied with proof for both hosts: writes.release */
 #endif
 #ifndef ARRIVES_PAUSED
-#define ARRIVES_PAUSED 1   /* the target's copy runs once the claim is the target's: migration/steps.passed */
+#define ARRIVES_PAUSED 1   /* the target's copy runs once the claim is the target's: migration/resolving.passed */
 #endif
 #ifndef CALL_HEARD
-#define CALL_HEARD 1       /* ... and only if the source heard the call succeed: migration/steps._left_over */
+#define CALL_HEARD 1       /* ... and only if the source heard the call succeed: migration/resolving._left_over */
 #endif
 #ifndef FAULTS
 #define FAULTS 2
@@ -218,7 +218,7 @@ proctype Master(byte m; byte n) {                    /* master m, about node n *
        lifting[n] = true; fence[n] = Lifted }
   :: atomic { master == m && fence[n] == Lifted && back[n] -> fence[n] = Free; back[n] = false }
 
-  /* Migration from n: Open, Go, and End or Settle, migration/steps._begin, _follow, _resolve */
+  /* Migration from n: Open, Go, and End or Settle, migration/steps._begin, _follow, resolving.resolve */
   :: atomic { master == m && moves && mine && bound == n && started && fence[0] == Free && fence[1] == Free ->
        moves--; moving = Copies }
   :: atomic { master == m && moving == Copies && owner == n && cut[n] -> moving = Resolves }

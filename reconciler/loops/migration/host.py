@@ -22,6 +22,7 @@ from reconciler.loops.migration.resuming import GuestClocks, still_ours
 from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.guests.lifecycle import migrates_here
+from reconciler.planning.migration.resolving import NEVER_RAN
 from reconciler.planning.migration.sides import (
     BRIEFLY,
     NOT_HERE,
@@ -34,7 +35,7 @@ from reconciler.planning.migration.sides import (
     saying,
     spared,
 )
-from reconciler.planning.migration.steps import NEVER_RAN, longest
+from reconciler.planning.migration.steps import longest
 from reconciler.ports.controller import Controller
 from reconciler.ports.migrator import Guest, HandOver, Migrator
 from reconciler.resources import keys

@@ -18,9 +18,7 @@ from reconciler.loops.placement.input import migrations_by_vm, read_constraints,
 from reconciler.loops.placement.writes import placed_status
 from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
-from reconciler.planning.migration.steps import (
-    AT_LEAST,
-    PATIENCE,
+from reconciler.planning.migration.facts import (
     Abort,
     End,
     Facts,
@@ -33,11 +31,8 @@ from reconciler.planning.migration.steps import (
     Step,
     Wait,
     Withdraw,
-    longest,
-    next_step,
-    opened,
-    withdrawn,
 )
+from reconciler.planning.migration.steps import AT_LEAST, PATIENCE, longest, next_step, opened, withdrawn
 from reconciler.planning.migration.turns import (
     KEPT,
     in_order,

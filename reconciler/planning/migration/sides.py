@@ -11,7 +11,7 @@ import math
 from dataclasses import replace
 from enum import StrEnum
 
-from reconciler.planning.migration.steps import look_of
+from reconciler.planning.migration.resolving import look_of
 from reconciler.resources.domains import DomainPhase, Gone, Observed, PauseReason
 from reconciler.resources.migrations import (
     ENDED,

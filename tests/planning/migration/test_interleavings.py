@@ -13,17 +13,9 @@ from hypothesis import HealthCheck, settings
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from hypothesis.strategies import booleans, integers, sampled_from
 
+from reconciler.planning.migration.facts import Abort, End, Facts, Go, Hold, Open, Refuse, Settle, Wait
 from reconciler.planning.migration.sides import Duty, duty, saying
 from reconciler.planning.migration.steps import (
-    Abort,
-    End,
-    Facts,
-    Go,
-    Hold,
-    Open,
-    Refuse,
-    Settle,
-    Wait,
     Wanted,
     hosts_of,
     next_step,

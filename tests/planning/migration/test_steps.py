@@ -8,6 +8,19 @@ from typing import Any
 
 import pytest
 
+from reconciler.planning.migration.facts import (
+    Abort,
+    End,
+    Facts,
+    Go,
+    Hitch,
+    Hold,
+    Open,
+    Refuse,
+    Settle,
+    Step,
+    Wait,
+)
 from reconciler.planning.migration.sides import (
     BRIEFLY,
     QUIET_PASSES,
@@ -20,17 +33,6 @@ from reconciler.planning.migration.sides import (
     saying,
 )
 from reconciler.planning.migration.steps import (
-    Abort,
-    End,
-    Facts,
-    Go,
-    Hitch,
-    Hold,
-    Open,
-    Refuse,
-    Settle,
-    Step,
-    Wait,
     Wanted,
     hosts_of,
     limit_of,
