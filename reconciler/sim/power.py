@@ -15,6 +15,11 @@ class MemoryOrderBook:
         self.memory = PowerMemory()
         self.refuses = False
 
+    @property
+    def stand(self) -> bool:
+        """Whether it has an order, to whatever host, that it does not know to have ended."""
+        return bool(self.memory.known.orders or self.memory.known.local)
+
     def load(self) -> PowerMemory:
         """See OrderBook."""
         return self.memory

@@ -28,6 +28,7 @@ from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
 from reconciler.sim.people.disks import CLUSTER, IMAGE_FILE, DiskPeople, cluster_text
 from reconciler.sim.people.keepers import Keepers
+from reconciler.sim.people.operators import Operators
 from reconciler.sim.people.storekeepers import Storekeepers
 from reconciler.sim.people.technicians import Technicians
 from reconciler.sim.people.users import VMS, Users
@@ -63,6 +64,7 @@ KINDS = {
     "stores": "older stores are put back",
     "snapshots": "with --fencing: snapshots are taken, and VMs go back to them",
     "restores": "with --fencing: VMs are backed up, and restored",
+    "operators": "with --fencing: disks are plugged, guests paused and restarted, all is shut down",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
@@ -93,6 +95,7 @@ class Plan:
     stores: bool = False
     snapshots: bool = False
     restores: bool = False
+    operators: bool = False
     ambushes: bool = False
 
     def __str__(self) -> str:
@@ -161,6 +164,8 @@ class _Run:
         self._invariants = Invariants(self._cluster, rest=True)
         self._users = Users(self._cluster, self._invariants.files, plan.seed, disks=plan.disks)
         self._technicians = Technicians(self._cluster, plan.seed)
+        self._caretakers = Caretakers(self._cluster, plan.seed)
+        self._operators = Operators(self._cluster, plan.seed)
         self._storekeepers = Storekeepers(self._cluster, self._invariants, plan.seed)
         self._first_runs: dict[str, tuple[str, str]] = {}
 
@@ -182,7 +187,7 @@ class _Run:
         if plan.disks:
             DiskPeople(self._cluster, self._invariants.files, plan.seed).begin(agenda, plan.pace)
         if plan.drains:
-            Caretakers(self._cluster, plan.seed).begin(agenda, plan.pace)
+            self._caretakers.begin(agenda, plan.pace)
         if plan.moves:
             Movers(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.backups:
@@ -193,6 +198,8 @@ class _Run:
             Keepers(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.restores:
             Archivists(self._cluster, plan.seed).begin(agenda, plan.pace)
+        if plan.operators:
+            self._operators.begin(agenda, plan.pace)
         if plan.stores:
             self._storekeepers.begin(agenda, plan.pace)
         if self._site is not None:
@@ -204,8 +211,13 @@ class _Run:
         world.run_for(agenda.ends + 0.001)
         well_after = self._wait(FENCED_WELL_WITHIN if plan.fencing else WELL_WITHIN, self._trouble)
         world.run_for(LAST_FALLS)
+        if plan.drains:
+            self._caretakers.empty_a_node()
         self._wait(self._settling() + SETTLES_WITHIN, self._not_the_best)
         self._wait(WELL_WITHIN, self._trouble)
+        if plan.operators:
+            self._operators.start_all_anew()
+            self._wait(FENCED_WELL_WITHIN, self._trouble)
         lost = self._invariants.files.lost()
         if lost:
             raise InvariantBroken(f"{'; '.join(lost)} ({world.reproducer})")
@@ -245,8 +257,8 @@ class _Run:
     def _trouble(self) -> str:
         """Why the cluster is not well, or nothing."""
         cluster, epoch = self._cluster, _epoch(self._cluster)
-        if self._technicians.at_work:
-            return self._technicians.at_work
+        if work := self._technicians.at_work or self._caretakers.at_work or self._operators.at_work:
+            return work
         if acting(cluster) != {epoch.holder: epoch.epoch}:
             return f"masters are {acting(cluster) or 'none'}, the epoch is {epoch.epoch} of {epoch.holder}"
         for name in sorted(cluster.hosts):

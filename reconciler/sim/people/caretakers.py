@@ -9,6 +9,8 @@ from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
+from reconciler.resources.records import NodeIntent, load
+from reconciler.resources.status import NodeMasterStatus
 from reconciler.sim.guests.guests import Arrival, Life
 from reconciler.sim.guests.wire import Stage
 from reconciler.sim.people import by_hand
@@ -20,26 +22,66 @@ from reconciler.sim.world import Agenda
 
 
 class Caretakers:
-    """People who take nodes out of service and back, from any node, and bring all of them back at the end."""
+    """People who take nodes out of service and back, from any node. At the end they bring all of them back,
+    but one that is being drained only when it is empty."""
 
     def __init__(self, cluster: SimCluster, seed: int) -> None:
         self._cluster = cluster
         self._random = Random(f"{seed}/caretakers")
+        self._awaited = ""
 
     def begin(self, agenda: Agenda, pace: float) -> None:
         """Act now and then."""
         agenda.now_and_then(self._random, 3 * pace, self._act)
-        self._cluster.world.schedule.call_later(agenda.ends, self._open, sorted(self._cluster.hosts))
+        self._cluster.world.schedule.call_later(agenda.ends, self._end)
+
+    def empty_a_node(self) -> None:
+        """After the end: drain one more, and bring it back."""
+        self._awaited = self._random.choice(sorted(self._cluster.hosts))
+
+    @property
+    def at_work(self) -> str:
+        """The drain that they wait for, or nothing."""
+        if not self._awaited:
+            return ""
+        drain = self._drain_of(self._awaited)
+        waits = "".join(f"; {each.vm}: {each.reason}" for each in drain.waiting) if drain is not None else ""
+        return f"{self._awaited} is still being drained{waits}"
 
     def _act(self) -> None:
         names = sorted(self._cluster.hosts)
         verb, back = self._random.choice(tuple(NodeVerb)), self._random.random() < 0.5
         self._ask(self._random.choice(names), verb, names, back)
 
+    def _end(self) -> None:
+        names = sorted(self._cluster.hosts)
+        begun = [name for name in names if self._intent(name).drain and not self._is_drained(name)]
+        self._awaited = self._random.choice(begun or [""])
+        self._open(names)
+
+    def _intent(self, node: str) -> NodeIntent:
+        return load(NodeIntent, stored(self._cluster, keys.intent(Kind.NODE, node)) or b"{}")
+
+    def _drain_of(self, node: str) -> NodeMasterStatus | None:
+        """What the master says of the drain that is asked for."""
+        value = stored(self._cluster, keys.master_status(Kind.NODE, node))
+        said = load(NodeMasterStatus, value) if value is not None else None
+        return said if said is not None and said.drain == self._intent(node).drain else None
+
+    def _is_drained(self, node: str) -> bool:
+        """By the master's word, and by the host's guests."""
+        drain, guests = self._drain_of(node), self._cluster.guests(node)
+        return drain is not None and bool(drain.finished) and all(it.life is not Life.ALIVE for it in guests)
+
     def _open(self, names: list[str]) -> None:
         """All nodes take VMs again. For ever: the store may be away, or an older one be put back."""
+        if self._awaited and self._is_drained(self._awaited):
+            self._awaited = ""
         for name in names:
-            if stored(self._cluster, keys.intent(Kind.NODE, name)) is not None:
+            if name == self._awaited:
+                if not self._intent(name).drain:
+                    self._ask(name, NodeVerb.DRAIN, names, False)
+            elif stored(self._cluster, keys.intent(Kind.NODE, name)) is not None:
                 for verb in (NodeVerb.MAINTENANCE_OFF, NodeVerb.UNCORDON):
                     self._ask(name, verb, names, False)
         self._cluster.world.schedule.call_later(1.0, self._open, names)

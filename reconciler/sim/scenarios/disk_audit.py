@@ -2,8 +2,8 @@
 store accepts: the record of a disk comes before its image.
 
 Judged by the manifest, not by the code that decides: an image that the VM had, under its former name too, is
-still one of its disks, or given up by name. A disk that gives up its own image answers for no other. A new
-disk that is called as a purged image gives up one (rule 23).
+still one of its disks, or given up by name. A disk that gives up one that the VM had answers for no other.
+A new disk that is called as a purged image gives up one (rule 23).
 """
 
 from __future__ import annotations
@@ -85,10 +85,11 @@ class DiskAudit:
         lost = {old.where for old in places if _has(old) and not any(_is_image(disk, old) for disk in disks)}
         lost.discard(new.where)
         earlier = self._given_up.setdefault(uid, {})
+        stands_for = next((disk.get("replaces", "") for disk in disks if disk["name"] == new.disk), "")
         if before is not None and _has(before):
-            if before.where in named:  # it stands for that one: the others are disks that were taken out
-                earlier.setdefault(before.where, set()).update(lost)
-            lost.add(before.where)
+            lost.add(stands_for := before.where)
+        if stands_for in named & lost:  # the others are disks that were taken out
+            earlier.setdefault(stands_for, set()).update(lost)
         earlier[new.where] = named.union(*(earlier.get(where, ()) for where in named))
         self._ever[uid, new.where] = earlier[new.where]
         for where in sorted(lost - earlier[new.where]):

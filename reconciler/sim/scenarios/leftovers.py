@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from reconciler.loops.placement.input import runs
 from reconciler.loops.store.views import Views
 from reconciler.resources import keys
+from reconciler.resources.migrations import ENDED, MigrationRecord
 from reconciler.resources.records import Claim, DiskClaim
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.site.cluster import SimCluster
@@ -23,6 +25,13 @@ def leftovers(cluster: SimCluster, views: Views) -> Iterator[str]:
     for vm, claim in claims.items():
         if claim.migration is not None or claim.plugging is not None:
             yield f"vm {vm} is still being migrated, or given a disk"
+        intent = views.intent(vm)
+        done = intent.restart in (None, claim.restart) and intent.reset in (None, claim.reset)
+        if runs(claim) and not done:
+            yield f"vm {vm} is still to be restarted, or reset"
+    for move in views.records(keys.MIGRATIONS, MigrationRecord).values():
+        if move.phase not in ENDED:
+            yield f"the migration of vm {move.vm} has not ended: {move.message}"
     for image, holder in views.records(keys.DISKS, DiskClaim).items():
         if image not in claims.get(holder.vm, Claim()).disks or holder.operation:
             yield f"{image} is held for {holder.operation or holder.vm}, and no claim has it"

@@ -1,9 +1,9 @@
 """Whether vcl ends or moves a guest for nothing.
 
 It knows the reasons that a random run gives, not all that there are. For an end: the VM is deleted or told to
-stop, or its node is fenced, drained, or cut from the store. For a move: a person asks for it, or one of its
-two nodes is drained or brought back. A daemon may act on old news, so a reason counts for a while after its
-end.
+stop or, once, to restart; or its node is fenced, drained, shut down, or cut from the store. For a move: a
+person asks for it, or one of its two nodes is drained or brought back. A daemon may act on old news, so a
+reason counts for a while after its end.
 """
 
 from __future__ import annotations
@@ -40,6 +40,9 @@ class RestAudit:
         self._living: set[str] = set()
         self._standing: set[str] = set()
         """The keys that give a reason."""
+        self._restarts: dict[str, str] = {}
+        """By VM, the last request for a restart."""
+        self._to_restart: set[str] = set()
         self._ended: dict[str, float] = {}
         """When such a key gave it last; by uid, when a VM was not there last, which a file may bring back."""
 
@@ -47,7 +50,11 @@ class RestAudit:
         """Take the reasons of the store that is in place."""
         records = [load(SpecRecord, value).metadata for value in self._read(SPECS).values()]
         living = {each.uid for each in records if not each.deletion_timestamp}
-        stops = {key for key, value in self._read(OF_VMS).items() if load(Intent, value).run == "Stop"}
+        intents = {key: load(Intent, value) for key, value in self._read(OF_VMS).items()}
+        stops = {key for key, intent in intents.items() if intent.run == "Stop"}
+        restarts = {key.removeprefix(OF_VMS): it.restart for key, it in intents.items() if it.restart}
+        self._to_restart |= {vm for vm, _ in restarts.items() - self._restarts.items()}
+        self._restarts = restarts
         drains = {key for key, value in self._read(OF_NODES).items() if _moves_vms(load(NodeIntent, value))}
         standing = {*stops, *drains, *self._read(keys.FENCES)}
         ended = (self._standing - standing) | (living - self._living)
@@ -69,6 +76,8 @@ class RestAudit:
     def look(self, hosts: Mapping[str, Sequence[Guest]]) -> None:
         """At the guests of each host, whenever one has changed."""
         for host, guests in hosts.items():
+            if self._is_shut_down(host):
+                self._ended[host] = self._cluster.world.now
             for guest in guests:
                 run = host, guest.incarnation
                 if guest.life is Life.ALIVE and guest.pause is PauseReason.NONE:
@@ -86,7 +95,15 @@ class RestAudit:
         names = [node for node, each in self._cluster.nodes.items() if each == host]
         of_node = [key for node in names for key in (keys.fence(node), OF_NODES + node)]
         gone = guest.uid not in self._living
-        return gone or self._any(guest.uid, OF_VMS + guest.name, *of_node) or self._is_cut(host)
+        if gone or self._any(guest.uid, OF_VMS + guest.name, host, *of_node) or self._is_cut(host):
+            return True
+        asked = guest.name in self._to_restart
+        self._to_restart.discard(guest.name)
+        return asked
+
+    def _is_shut_down(self, host: str) -> bool:
+        known = self._cluster.hosts[host].orders.memory.known
+        return bool(known.orders) or any(self._cluster.host_of(it.node) == host for it in known.local)
 
     def _is_cut(self, host: str) -> bool:
         storage, since = self._cluster.world.storage, self._cluster.world.now - LATE

@@ -18,6 +18,7 @@ from reconciler.loops.membership.members import Members
 from reconciler.loops.migration.rebalance_requests import RebalanceRequests
 from reconciler.loops.migration.requests import MigrationRequests
 from reconciler.loops.placement.plans import Plans
+from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.loops.reports.cluster import view_of
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.membership.liveness import Standing
@@ -132,6 +133,21 @@ def ask_of_vm(cluster: SimCluster, on: str, verb: Verb, vm: str) -> None:
     if loops is not None:
         intents = Intents(loops.views, loops.writer, loops.ports.clock, loops.ports.ids)
         _call(cluster, on, f"vcl {verb} {vm}", partial(intents.apply, verb, vm))
+
+
+def ask_to_shut_down(cluster: SimCluster, on: str, request: ShutdownRequest) -> None:
+    """`vcl cluster shutdown`, or that of the host alone; nothing when no daemon runs there."""
+    loops = cluster.loops(on)
+    if loops is not None:
+        words = "vcl node shutdown --local" if request.local else "vcl cluster shutdown"
+        _call(cluster, on, words, partial(loops.power.requests.shut_down, request))
+
+
+def ask_to_start(cluster: SimCluster, on: str) -> None:
+    """`vcl cluster start` on a host; nothing when no daemon runs there."""
+    loops = cluster.loops(on)
+    if loops is not None:
+        _call(cluster, on, "vcl cluster start", loops.power.requests.start)
 
 
 def ask_where_it_is(

@@ -143,8 +143,8 @@ class _Lifecycle(LentLifecycle):
         if names and self._site.bars(self._host):
             raise StartFailed(f"the QEMU of {definition.name} may not open its images: blocklisted")
         seen = await self._inner.create(definition, timeout=timeout)
-        if names:
-            self._site.started(self._host, definition.name, seen.incarnation, names)
+        for name in names:  # each as a client of its own
+            self._site.started(self._host, definition.name, seen.incarnation, (name,))
         return seen
 
     async def change(self, definition: Definition, change: LiveChange, *, timeout: float) -> None:

@@ -33,3 +33,18 @@ def test_a_stop_and_a_cordon_that_turn_up_after_the_last_fault_are_taken_back() 
         assert running(cluster, "a")
         assert world.log.said("vcl cordon r2")
         assert stored(cluster, keys.intent(Kind.NODE, "r2")) is None
+
+
+def test_a_node_that_is_being_drained_at_the_end_is_brought_back_only_when_it_is_empty() -> None:
+    stays = virtual_machine("web", disk="1Gi") + b"  evictionStrategy: None\n"
+    with World(seed=3) as world:
+        site = Site(world, vm=stays).started()
+        home, caretakers = site.owner(), Caretakers(site.cluster, 3)
+        ask_of_node(site.cluster, "r1", NodeVerb.DRAIN, home)
+        caretakers.begin(Agenda(1.0), 1e9)
+        world.run_for(30.0)
+        assert caretakers.at_work.startswith(f"{home} is still being drained; web: its evictionStrategy")
+        ask_of_vm(site.cluster, "r1", Verb.STOP, "web")
+        world.run_for(10.0)
+        assert not caretakers.at_work
+        assert stored(site.cluster, keys.intent(Kind.NODE, home)) is None

@@ -67,6 +67,10 @@ def test_a_disk_that_gives_up_its_own_image_answers_for_no_other_also_at_its_sec
     assert store.begins("new", replaces="fast/first") == []
 
 
+def test_a_new_disk_can_give_up_only_one_of_two_that_are_taken_out() -> None:
+    assert Store(replace(ROOT, disk="data")).begins("new", replaces="ceph/old") == []
+
+
 def test_an_answer_that_is_taken_back_before_the_image_is_finished_gives_up_nothing() -> None:
     store = Store(ROOT)
     assert store.begins("new", replaces="fast/first") == []

@@ -7,12 +7,14 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.records import DiskClaim, dump
 from reconciler.resources.transactions import Put, Txn
+from reconciler.sim.guests.guests import ALL, Faults
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.leftovers import leftovers
-from reconciler.sim.scenarios.verbs import ask_to_migrate
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_migrate
 from reconciler.sim.world import World
 from tests.sim.site.site import Site
 
@@ -41,7 +43,20 @@ def test_a_host_that_is_fenced_until_it_is_back(site: Site) -> None:
 def test_a_migration_that_is_open(site: Site) -> None:
     ask_to_migrate(site.cluster, "r1", "web")
     site.world.run_for(0.5)
-    assert left(site) == ["vm web is still being migrated, or given a disk"]
+    of_claim, of_record = left(site)
+    assert of_claim == "vm web is still being migrated, or given a disk"
+    assert of_record.startswith("the migration of vm web has not ended")
+
+
+@pytest.mark.parametrize("verb", [Verb.RESTART, Verb.RESET])
+def test_a_word_to_a_guest_until_it_is_obeyed(site: Site, verb: Verb) -> None:
+    host = site.cluster.hosts[site.owner()]
+    host.suffer(Faults(unavailable=(ALL,)))
+    ask_of_vm(site.cluster, "r1", verb, "web")
+    site.world.run_for(2.0)
+    assert left(site) == ["vm web is still to be restarted, or reset"]
+    host.suffer(Faults())
+    site.world.run_until(lambda: not left(site), 60.0, "nothing is left")
 
 
 def test_a_guest_whose_file_systems_stand_still(site: Site) -> None:

@@ -113,6 +113,11 @@ def test_accidents_in_the_middle_of_starts_and_hand_overs_break_nothing() -> Non
     assert soak(plan, parse).ambushes > 5
 
 
+def test_disks_are_plugged_and_the_cluster_is_shut_down_among_faults() -> None:
+    plan = Plan(seed=1, seconds=90.0, density=0.1, pace=1.0, fencing=True, moves=True, operators=True)
+    assert soak(plan, parse).writes > 0
+
+
 def test_hosts_that_swap_on_lines_that_jitter_are_not_fenced_and_keep_their_guests() -> None:
     assert soak(Plan(seed=1, seconds=120.0, stutter=True, fencing=True), parse).writes > 1000
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.loops.store import views
 from reconciler.planning.guests import lifecycle
 from reconciler.planning.guests.intents import Verb
@@ -15,7 +16,7 @@ from reconciler.resources.records import NodeIntent
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.rest_audit import LATE
-from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm, ask_to_migrate
+from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm, ask_to_migrate, ask_to_shut_down
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, vm
 
@@ -46,8 +47,11 @@ def moves(people: People, source: str) -> None:
         lambda people: people.save("web", None),
         lambda people: ask_of_vm(people.cluster, "r1", Verb.STOP, "web"),
         lambda people: by_hand.destroy(people.cluster, "web"),
+        lambda people: ask_of_vm(people.cluster, "r1", Verb.RESTART, "web"),
+        lambda people: ask_to_shut_down(people.cluster, "r1", ShutdownRequest()),
+        lambda people: ask_to_shut_down(people.cluster, people.home("web"), ShutdownRequest(local=True)),
     ],
-    ids=["rm", "vcl stop", "virsh destroy"],
+    ids=["rm", "vcl stop", "virsh destroy", "vcl restart", "vcl cluster shutdown", "vcl node shutdown"],
 )
 def test_a_person_may_end_a_guest(people: People, end) -> None:
     end(people)
@@ -72,12 +76,11 @@ def test_a_drain_may_move_a_guest(people: People) -> None:
     moves(people, source)
 
 
-@pytest.mark.parametrize("stopped_before", [False, True])
-def test_an_end_for_nothing_is_found(people: People, monkeypatch, stopped_before: bool) -> None:
-    if stopped_before:
-        for verb in (Verb.STOP, Verb.START):
-            ask_of_vm(people.cluster, "r1", verb, "web")
-            people.world.run_for(LATE + 5.0)
+@pytest.mark.parametrize("before", [(), (Verb.STOP, Verb.START), (Verb.RESTART,)])
+def test_an_end_for_nothing_is_found(people: People, monkeypatch, before: tuple[Verb, ...]) -> None:
+    for verb in before:
+        ask_of_vm(people.cluster, "r1", verb, "web")
+        people.world.run_for(LATE + 5.0)
     monkeypatch.setattr(lifecycle, "_runs_here", lambda view: False)
     with pytest.raises(InvariantBroken, match=f"vm web was ended on {people.home('web')} for nothing"):
         people.save("web", vm("web", ROOT, priority="5"), wait=LATE)

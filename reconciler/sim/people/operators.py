@@ -1,0 +1,114 @@
+"""People who work with guests while these run, and who shut everything down."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from random import Random
+
+from reconciler.loops.power.requests import ShutdownRequest
+from reconciler.planning.guests.intents import Verb
+from reconciler.resources import keys
+from reconciler.resources.images import RbdName
+from reconciler.resources.kinds import Kind
+from reconciler.resources.records import Intent, load
+from reconciler.sim.ceph import SimImage
+from reconciler.sim.guests.guests import Guest, Life
+from reconciler.sim.people import by_hand
+from reconciler.sim.people.users import VMS
+from reconciler.sim.scenarios.expect import stored
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_shut_down, ask_to_start
+from reconciler.sim.site.ceph import POOL
+from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.site.ports import POOL_NAME
+from reconciler.sim.world import Agenda
+
+SPARE = "spare"
+"""An image that is there from the beginning, and goes from VM to VM."""
+PLUGGED = f", {{name: {SPARE}, pool: {POOL_NAME}, image: {SPARE}}}"
+NOTE = re.compile(r"\A# .*\n")
+
+
+class Operators:
+    """They plug a disk in and out; pause, reset, restart and destroy guests; and shut the cluster down, or
+    one host. At the end they start and resume what they have to."""
+
+    def __init__(self, cluster: SimCluster, seed: int) -> None:
+        self._cluster = cluster
+        self._random = Random(f"{seed}/operators")
+        self._serial = 0
+        self._awaited: set[str] = set()
+
+    def begin(self, agenda: Agenda, pace: float) -> None:
+        """Furnish the site, and act now and then."""
+        site = self._cluster.site
+        assert site is not None
+        site.images.images[RbdName(pool=POOL, image=SPARE)] = SimImage(id="5ba4e", size=1 << 30)
+        agenda.now_and_then(self._random, 2 * pace, self._plug)
+        agenda.now_and_then(self._random, 2 * pace, self._tell)
+        agenda.now_and_then(self._random, 40 * pace, self._shut_down)
+        self._cluster.world.schedule.call_later(agenda.ends, self._go_on)
+
+    def start_all_anew(self) -> None:
+        """After the end: shut the cluster down, and start it when all guests are gone. What keeps a VM from
+        its next start shows only so."""
+        self._awaited = {guest.incarnation for guest in self._guests()}
+        ask_to_shut_down(self._cluster, self._on(), ShutdownRequest(deadline=5.0))
+
+    @property
+    def at_work(self) -> str:
+        """The guests that they wait for, or nothing."""
+        left = [it.name for it in self._guests() if it.incarnation in self._awaited] if self._awaited else []
+        return f"the shutdown has not ended {', '.join(left)}" if left else ""
+
+    def _guests(self) -> Iterator[Guest]:
+        found = (guest for host in self._cluster.hosts for guest in self._cluster.guests(host))
+        return (guest for guest in found if guest.life is Life.ALIVE)
+
+    def _on(self) -> str:
+        return self._random.choice(sorted(self._cluster.hosts))
+
+    def _plug(self) -> None:
+        """Into one VM. Mostly they take it out of the others first."""
+        on, chosen, careful = self._on(), self._random.choice(VMS), self._random.random() < 0.8
+        for vm in sorted(VMS, key=chosen.__eq__) if self._cluster.world.node(on).on else ():
+            path = f"virtualmachine-{vm}.yaml"
+            text = self._cluster.hosts[on].directory.files.get(path, b"").decode()
+            if PLUGGED in text and careful:
+                self._save(on, path, "out", text.replace(PLUGGED, ""))
+            elif vm == chosen and PLUGGED not in text and text.endswith("}]\n"):
+                self._save(on, path, "in", text.replace("}]\n", f"}}{PLUGGED}]\n"))
+
+    def _save(self, on: str, path: str, way: str, text: str) -> None:
+        self._serial += 1
+        self._cluster.world.say(f"saved on {on}: {path}, with {SPARE} plugged {way}")
+        self._cluster.save(on, path, f"# plugged {self._serial}\n{NOTE.sub('', text)}".encode())
+
+    def _tell(self) -> None:
+        cluster, vm = self._cluster, self._random.choice(VMS)
+        verb = self._random.choice((Verb.PAUSE, Verb.RESET, Verb.RESTART, None))
+        if verb is None:
+            cluster.world.say(f"virsh destroy {vm}")
+            by_hand.destroy(cluster, vm)
+            return
+        ask_of_vm(cluster, self._on(), verb, vm)
+        if verb is Verb.PAUSE:
+            wait = self._random.uniform(0.0, 30.0)
+            cluster.world.schedule.call_later(wait, ask_of_vm, cluster, self._on(), Verb.RESUME, vm)
+
+    def _shut_down(self) -> None:
+        cluster, random = self._cluster, self._random
+        request = ShutdownRequest(deadline=random.choice((0.0, 5.0, 60.0)), local=random.random() < 0.4)
+        ask_to_shut_down(cluster, self._on(), request)
+        for _ in range(2):
+            cluster.world.schedule.call_later(random.uniform(0.0, 30.0), ask_to_start, cluster, self._on())
+
+    def _go_on(self) -> None:
+        """For ever: the store may be away, or an older one be put back."""
+        cluster = self._cluster
+        for vm in VMS:
+            if load(Intent, stored(cluster, keys.intent(Kind.VIRTUAL_MACHINE, vm)) or b"{}").paused:
+                ask_of_vm(cluster, self._on(), Verb.RESUME, vm)
+        if not self.at_work and any(host.orders.stand for host in cluster.hosts.values()):
+            ask_to_start(cluster, self._on())
+        cluster.world.schedule.call_later(2.0, self._go_on)

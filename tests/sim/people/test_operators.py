@@ -1,0 +1,50 @@
+"""People who plug disks, restart guests and shut the cluster down."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from reconciler.sim.guests.guests import Faults
+from reconciler.sim.people.operators import SPARE, Operators
+from reconciler.sim.people.users import VMS
+from reconciler.sim.scenarios.expect import running
+from reconciler.sim.scenarios.writing import virtual_machine
+from reconciler.sim.world import Agenda, World
+from tests.sim.site.site import Site
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def site() -> Iterator[Site]:
+    with World(seed=3) as world:
+        yield Site(world).started()
+
+
+def test_the_spare_disk_goes_from_guest_to_guest_and_all_run_in_the_end(site: Site) -> None:
+    for vm in VMS:
+        site.cluster.save("r1", f"virtualmachine-{vm}.yaml", virtual_machine(vm, disk="1Gi"))
+    writers, agenda = set(), Agenda(120.0)
+    site.ceph.arrived.append(lambda it: it.image.image == SPARE and writers.add(it.qemu.vm))
+    Operators(site.cluster, 3).begin(agenda, 1.0)
+    agenda.play(site.world.schedule)
+    site.world.run_for(agenda.ends + 30.0)
+    assert len(writers) > 2
+    for words in ("vcl pause", "vcl restart", "vcl reset", "vcl cluster start"):
+        assert site.world.log.said(words)
+    assert running(site.cluster, "web")
+
+
+def test_after_the_end_they_start_the_cluster_only_when_its_shutdown_has_ended_all_guests(site: Site) -> None:
+    operators, host = Operators(site.cluster, 3), site.cluster.hosts[site.owner()]
+    operators.begin(Agenda(1.0), 1e9)
+    (before,) = site.cluster.guests(site.owner())
+    host.suffer(Faults(unavailable=("shutdown", "destroy")))
+    operators.start_all_anew()
+    site.world.run_for(30.0)
+    assert operators.at_work == "the shutdown has not ended web"
+    host.suffer(Faults())
+    site.world.run_until(lambda: not operators.at_work and running(site.cluster, "web"), 60.0, "it runs anew")
+    assert before not in site.cluster.guests(site.owner())
