@@ -209,18 +209,7 @@ class _Run:
             ambushes.begin(plan.pace)
         agenda.play(world.schedule)
         world.run_for(agenda.ends + 0.001)
-        well_after = self._wait(FENCED_WELL_WITHIN if plan.fencing else WELL_WITHIN, self._trouble)
-        world.run_for(LAST_FALLS)
-        if plan.drains:
-            self._caretakers.empty_a_node()
-        self._wait(self._settling() + SETTLES_WITHIN, self._not_the_best)
-        self._wait(WELL_WITHIN, self._trouble)
-        if plan.operators:
-            self._operators.start_all_anew()
-            self._wait(FENCED_WELL_WITHIN, self._trouble)
-        lost = self._invariants.files.lost()
-        if lost:
-            raise InvariantBroken(f"{'; '.join(lost)} ({world.reproducer})")
+        well_after = self._afterwards()
         return Outcome(
             virtual=world.now,
             well_after=well_after,
@@ -236,6 +225,24 @@ class _Run:
             restored=self._site.restored if self._site is not None else 0,
             ambushes=ambushes.sprung,
         )
+
+    def _afterwards(self) -> float:
+        """See that all gets well, and still works. Returns how long the first took."""
+        world, plan = self._world, self._plan
+        limit = FENCED_WELL_WITHIN if plan.fencing else WELL_WITHIN
+        well_after = self._wait(limit, self._trouble)
+        world.run_for(LAST_FALLS)
+        self._wait(self._settling() + SETTLES_WITHIN, self._not_the_best)
+        self._wait(WELL_WITHIN, self._trouble)
+        if plan.drains:
+            self._caretakers.empty_a_node()
+            self._wait(limit, self._trouble)
+        if plan.operators:
+            self._operators.start_all_anew()
+            self._wait(limit, self._trouble)
+        if lost := self._invariants.files.lost():
+            raise InvariantBroken(f"{'; '.join(lost)} ({world.reproducer})")
+        return well_after
 
     def _undisturbed(self) -> None:
         """Raises InvariantBroken at a false alarm, and at a needless move or restart."""
