@@ -167,7 +167,7 @@ class ManifestSync:
     @property
     def compared(self) -> bool:
         """Whether the directory was compared with a store that may be older than it."""
-        return not self._memory.older
+        return self.last is not None and not self._memory.older
 
     async def look(self) -> SyncView:
         """A fresh view, with what other nodes saved brought in, and nothing written to the store.

@@ -290,9 +290,10 @@ class Ancestry:
             if files == seen:
                 continue
             for path, data in files.items():
-                if not keeps_conflict(path) and seen.get(path) is not data:
-                    before = seen.get(path, self._gone.get((name, path)))
-                    self._parents.setdefault((path, data), {before})
+                if not keeps_conflict(path) and (path, data) not in self._parents:
+                    self._parents[path, data] = {seen.get(path, self._gone.get((name, path)))}
+                    if self._counts_by_time(name):
+                        self._older_store.add((path, data))
             for path in seen.keys() - files.keys():
                 self._gone[name, path] = seen[path]
                 if self._deleting(name, path):
@@ -309,9 +310,12 @@ class Ancestry:
                 self._removed.setdefault(path, set()).add(before)
         if data is not None:
             self._authored.append((node, path, data))
-            loops = self._cluster.loops(node)
-            if self._older_store and (loops is None or loops.frozen() or not loops.manifests.compared):
-                self._older_store.add((path, data))
+
+    def _counts_by_time(self, node: str) -> bool:
+        """Whether what is written there now is yet to be compared with a store that was put back."""
+        loops = self._cluster.loops(node)
+        compared = loops is not None and not loops.frozen() and loops.manifests.compared
+        return bool(self._older_store) and not compared
 
     def deleted(self, node: str, path: str) -> None:
         """A user deletes by name what the file defines, whatever the cluster has of it by now. The file that

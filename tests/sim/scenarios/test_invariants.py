@@ -93,3 +93,12 @@ def test_after_an_older_store_only_texts_that_were_there_count_by_their_times(cl
     assert (audit.broken, audit.stores) == ([], 2)
     audit.stored(PATH, b"# of nobody")
     assert len(audit.broken) == 1
+
+
+@pytest.mark.parametrize("put_back", [False, True])
+def test_so_does_what_a_command_writes_on_a_node_that_has_not_compared_yet(cluster, audit, put_back) -> None:
+    if put_back:
+        audit.begin_anew({PATH: SECOND})
+    cluster.hosts["r2"].directory.save(PATH, b"# applied")
+    audit.stored(PATH, b"# applied")
+    assert len(audit.broken) == (0 if put_back else 1)
