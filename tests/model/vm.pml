@@ -33,7 +33,7 @@
 #define KNOWN_GONE 1       /* unknown is not stopped: lifecycle._decide */
 #endif
 #ifndef CUT_OFF
-#define CUT_OFF 1          /* a killed guest's last write is shut out first: lifecycle._absent_claimed */
+#define CUT_OFF 1          /* a killed guest's last write is shut out first: absent.absent_claimed */
 #endif
 #ifndef FENCED_FIRST
 #define FENCED_FIRST 1     /* a claim is taken only from who is proven fenced: steps._free */
@@ -122,10 +122,10 @@ inline settle(who) {
 
 proctype Node(byte n) {
   do
-  /* Claim: lifecycle._absent_unclaimed, Starts.claim */
+  /* Claim: absent.absent_unclaimed, Starts.claim */
   :: atomic { up[n] && owner == NOBODY && bound == n && domain[n] == None && may ->
        assert(WRITERS == 0); owner = n; started = false }
-  /* Create: lifecycle._absent_claimed, Starts.create */
+  /* Create: absent.absent_claimed, Starts.create */
   :: atomic { up[n] && mine && !started && bound == n && domain[n] == None && !creating[n] && may -> creating[n] = true }
   /* Commit: lifecycle._finish_start, Starts.commit */
   :: atomic { up[n] && mine && !started && domain[n] == Made && may && RECORDED ->
@@ -137,7 +137,7 @@ proctype Node(byte n) {
   /* Destroy: lifecycle._present, _stray; nothing while a migration is open: lifecycle._migrating */
   :: atomic { up[n] && (moving == Stays || over[n]) && domain[n] != None &&
        (fenced || owner != n || bound != n || domain[n] == Made && started && !committed[n]) -> destroy(n) }
-  /* CutOff, Release: lifecycle._absent_claimed, Actions._cut_off, _release */
+  /* CutOff, Release: absent.absent_claimed, Actions._cut_off, _release */
   :: atomic { up[n] && domain[n] == None && lingers && last_known[n] && owner == n && !over[n] -> last[n] = false }
   :: atomic { up[n] && mine && stands && !lingers && (domain[n] == None || !KNOWN_GONE) &&
        (started || bound != n || fence[n] != Free) -> owner = NOBODY; started = false }

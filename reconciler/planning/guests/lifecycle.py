@@ -16,7 +16,8 @@ at any instant, and the next one goes on from here.
 
 from __future__ import annotations
 
-from reconciler.planning.guests.view import Decision, Prepared, Step, VmView
+from reconciler.planning.guests.absent import LOOK_AGAIN, absent_claimed, absent_unclaimed
+from reconciler.planning.guests.view import Decision, Step, VmView, wait
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.placement.desired import Wish
 from reconciler.resources.domains import DomainPhase, Observed, PauseReason
@@ -32,9 +33,6 @@ DESTROY_AGAIN = 1.0
 
 FENCED_AGAIN = 1.0
 """Seconds before a fenced node repeats a step that failed: it cannot come back until it is empty."""
-
-LOOK_AGAIN = 2.0
-"""Seconds between looks at what depends on who is heard."""
 
 COMES_UP = 60.0
 """Seconds for which a domain that never ran is waited for: until it has opened its images, or shows that
@@ -59,11 +57,11 @@ def decide(view: VmView) -> Decision:
     decision, memory = _decide(view), view.memory
     again = min(memory.retry_at, memory.failed_at + FENCED_AGAIN) if view.here.fenced else memory.retry_at
     if decision.step is memory.failed and view.now < again:
-        return _wait(None, "", again)
+        return wait(None, "", again)
     if not view.here.unlearnt or view.here.fenced or decision.step in _BEFORE_LEARNT:
         return decision
     runs = isinstance(view.seen.observed, Observed) and not never_ran(view.seen.observed)
-    return _wait(Phase.RUNNING if runs else Phase.PENDING, view.here.unlearnt)
+    return wait(Phase.RUNNING if runs else Phase.PENDING, view.here.unlearnt)
 
 
 def _decide(view: VmView) -> Decision:
@@ -72,7 +70,7 @@ def _decide(view: VmView) -> Decision:
     if view.here.held and not view.here.fenced:
         return Decision(step=Step.WAIT, phase=None, message=view.here.held)
     if _another_machine(view):
-        return _wait(
+        return wait(
             Phase.UNKNOWN,
             f"another machine that was called {view.here.node} owns it, and may run it still; once that one "
             f"is surely off: `vcl node confirm-down {view.here.node}`",
@@ -80,17 +78,17 @@ def _decide(view: VmView) -> Decision:
     if view.claim is not None and migrates_here(view.claim, view.here.node) and not view.here.lost:
         return _migrating(view, view.claim)
     if view.seen.observed is None:
-        concerned = _bound_here(view) or (view.claim is not None and view.claim.node == view.here.node)
+        concerned = view.bound_here or (view.claim is not None and view.claim.node == view.here.node)
         return Decision(step=Step.WAIT, phase=Phase.UNKNOWN if concerned else None, message=view.seen.unknown)
     mine, domain = view.claim is not None and view.claim.node == view.here.node, view.seen.observed
     if not isinstance(domain, Observed):
-        return _absent_claimed(view) if mine else _absent_unclaimed(view)
+        return absent_claimed(view) if mine else absent_unclaimed(view)
     if not (view.seen.takeable or owned_here(domain, view)):
         return _name_taken(view)
     brought = never_ran(domain) and domain.node != view.here.node and view.seen.age < COMES_UP
     if brought and not view.here.fenced:
         # By its mark it was made for another node: somebody brings the guest here, and it may be there now.
-        return _wait(None, "", view.now + STOP_POLL)
+        return wait(None, "", view.now + STOP_POLL)
     return _present(view, domain) if mine else _stray(view, domain)
 
 
@@ -111,34 +109,20 @@ def _migrating(view: VmView, claim: Claim) -> Decision:
     """Both hosts do as the migration's record says, and the source reports."""
     assert claim.migration is not None
     if claim.node != view.here.node:
-        return _wait(None)
-    return _wait(Phase.MIGRATING, f"it is on its way to node {claim.migration.target}")
-
-
-def _wait(phase: Phase | None, message: str = "", wake: float | None = None) -> Decision:
-    return Decision(step=Step.WAIT, phase=phase, message=message, wake=wake)
+        return wait(None)
+    return wait(Phase.MIGRATING, f"it is on its way to node {claim.migration.target}")
 
 
 def _name_taken(view: VmView) -> Decision:
-    concerns_us = (view.claim is not None and view.claim.node == view.here.node) or _bound_here(view)
+    concerns_us = (view.claim is not None and view.claim.node == view.here.node) or view.bound_here
     if not concerns_us:
-        return _wait(None)
-    return _wait(
+        return wait(None)
+    return wait(
         Phase.FAILED,
         f"a domain named '{view.name}' that vcl did not make is on node {view.here.node}; it is left alone: "
         "rename or remove it, or give this VM another name",
         view.now + 30.0,
     )
-
-
-def _bound_here(view: VmView) -> bool:
-    bound = view.binding
-    return bound is not None and (bound.node, bound.uid) == (view.here.node, view.wanted.uid)
-
-
-def _runs_here(view: VmView) -> bool:
-    wished = view.wanted.desired is not None and view.wanted.desired.wish is Wish.RUN
-    return wished and _bound_here(view) and not (view.here.fenced or view.wanted.leaving)
 
 
 def _stray(view: VmView, domain: Observed) -> Decision:
@@ -160,14 +144,14 @@ def _stray(view: VmView, domain: Observed) -> Decision:
         note = "the store has no record of its start; it never ran, and is ended"
         return Decision(step=Step.DESTROY, phase=Phase.PENDING if view.wanted.uid else None, message=note)
     if claim is not None and claim.node:
-        return _wait(None, f"it runs on {view.here.node} as well, and the record names node {claim.node}")
+        return wait(None, f"it runs on {view.here.node} as well, and the record names node {claim.node}")
     if view.elsewhere:
-        return _wait(Phase.UNKNOWN if _bound_here(view) else None, view.elsewhere, view.now + LOOK_AGAIN)
-    if _bound_here(view) and domain.uid == view.wanted.uid and not view.here.fenced:
+        return wait(Phase.UNKNOWN if view.bound_here else None, view.elsewhere, view.now + LOOK_AGAIN)
+    if view.bound_here and domain.uid == view.wanted.uid and not view.here.fenced:
         if view.now < view.memory.retry_at:
-            return _wait(None, "", view.memory.retry_at)
+            return wait(None, "", view.memory.retry_at)
         return Decision(step=Step.ADOPT, phase=Phase.RUNNING, message="found running without a claim")
-    return _wait(
+    return wait(
         Phase.UNKNOWN if view.wanted.uid else None,
         "it runs here, and the store has no record of who owns it: it is left alone "
         f"(`virsh destroy {view.name}` if it should not)",
@@ -184,13 +168,13 @@ def _present(view: VmView, domain: Observed) -> Decision:
     assert claim is not None
     dying = view.memory.destroyed + DESTROY_AGAIN
     if view.now < dying:
-        return _wait(None, "", dying)
+        return wait(None, "", dying)
     if domain.uid != claim.uid:
         if never_ran(domain):
             return _destroy(
                 Phase.STARTING, "it was made for an earlier VM of this name; it never ran, and is ended"
             )
-        return _wait(
+        return wait(
             Phase.UNKNOWN,
             f"the domain on {view.here.node} belongs to another VM of this name ({domain.uid}); "
             "it is left alone until a person ends it",
@@ -211,7 +195,7 @@ def _present(view: VmView, domain: Observed) -> Decision:
         note = "contact is back: it goes on, so that it can power off"
         return Decision(step=Step.RESUME, phase=Phase.STOPPING, message=note)
     if view.wanted.shut_down and not never_ran(domain):
-        return _wait(Phase.STOPPING, view.wanted.shut_down, view.now + STOP_POLL)
+        return wait(Phase.STOPPING, view.wanted.shut_down, view.now + STOP_POLL)
     if never_ran(domain) and not owned_here(domain, view):
         return _destroy(Phase.STARTING, "it was made under another store; it never ran, and is ended")
     unmarked = not owned_here(domain, view) and view.memory.adopted != domain.incarnation
@@ -219,12 +203,12 @@ def _present(view: VmView, domain: Observed) -> Decision:
     if unheld and view.memory.failed is not Step.ADOPT:
         # First it holds what it writes to. If that fails, its claim goes on with the images that it has.
         return Decision(step=Step.ADOPT, phase=Phase.RUNNING, message="its record is of an earlier run")
-    if not _runs_here(view):
-        return _stop(view, domain, _stop_reason(view))
+    if not view.runs_here:
+        return _stop(view, domain, view.stop_reason)
     if view.wanted.intent.restart and view.wanted.intent.restart != claim.restart and not never_ran(domain):
         return _stop(view, domain, "restart asked for")
     if domain.phase is DomainPhase.STOPPING:
-        return _wait(Phase.STOPPING, "the guest is shutting down", view.now + STOP_POLL)
+        return wait(Phase.STOPPING, "the guest is shutting down", view.now + STOP_POLL)
     if never_ran(domain):
         return _finish_start(view, domain, claim)
     return _keep_running(view, domain, claim)
@@ -278,7 +262,7 @@ def _keep_running(view: VmView, domain: Observed, claim: Claim) -> Decision:
         if not paused:
             return Decision(step=Step.PAUSE, phase=Phase.RUNNING, message="pause asked for")
         note = f"paused by `vcl pause`; `vcl resume {view.name}` lets it go on"
-        return _wait(Phase.PAUSED, note)
+        return wait(Phase.PAUSED, note)
     if paused and domain.pause_reason is PauseReason.ISOLATED:
         lost = "isolated: this node had lost contact and paused it; contact is back"
         note = "it stood still for a snapshot" if view.memory.stilled else lost
@@ -305,13 +289,13 @@ def _stands_still(view: VmView, domain: Observed) -> Decision:
         if view.now >= view.memory.io_retry_at:
             return Decision(step=Step.RESUME, phase=Phase.PAUSED, message="trying again after an I/O error")
         note = "an I/O error on a disk paused the guest; is the storage full or away? It is tried again"
-        return _wait(Phase.PAUSED, note, view.memory.io_retry_at)
+        return wait(Phase.PAUSED, note, view.memory.io_retry_at)
     if domain.pause_reason is PauseReason.MIGRATION:
         if view.elsewhere:
-            return _wait(Phase.PAUSED, f"a migration left it paused; {view.elsewhere}")
+            return wait(Phase.PAUSED, f"a migration left it paused; {view.elsewhere}")
         note = "a migration outside vcl left it paused, and may have left it running elsewhere"
-        return _wait(Phase.PAUSED, f"{note}; when it runs nowhere, `virsh resume {view.name}` lets it go on")
-    return _wait(Phase.PAUSED, f"paused outside vcl; `vcl resume {view.name}` lets it go on")
+        return wait(Phase.PAUSED, f"{note}; when it runs nowhere, `virsh resume {view.name}` lets it go on")
+    return wait(Phase.PAUSED, f"paused outside vcl; `vcl resume {view.name}` lets it go on")
 
 
 def _runs(view: VmView) -> Decision:
@@ -319,28 +303,13 @@ def _runs(view: VmView) -> Decision:
         return _destroy(Phase.FAILED, view.seen.hung)
     if view.seen.change:
         return Decision(step=Step.CHANGE, phase=Phase.RUNNING, message=view.seen.change)
-    return _wait(Phase.RUNNING, "", view.seen.change_at)
-
-
-def _stop_reason(view: VmView) -> str:
-    if view.wanted.desired is None:
-        return "its spec is not usable"
-    if view.wanted.desired.wish is not Wish.RUN:
-        return view.wanted.desired.reason
-    if view.here.fenced:
-        return "this node is being fenced"
-    if view.wanted.leaving:
-        return view.wanted.leaving
-    if view.binding is None:
-        return "it is not placed on this node any more"
-    why = f": {view.binding.reason}" if view.binding.reason else ""
-    return f"it goes to node {view.binding.node}{why}"
+    return wait(Phase.RUNNING, "", view.seen.change_at)
 
 
 def leaves(view: VmView) -> bool:
     """Whether it is to run, and not here: an end of its run here is none of the guest's own."""
     wished = view.wanted.desired is not None and view.wanted.desired.wish is Wish.RUN
-    return wished and (bool(view.wanted.leaving) or not _bound_here(view))
+    return wished and (bool(view.wanted.leaving) or not view.bound_here)
 
 
 def _left_by_migration(domain: Observed, claim: Claim | None) -> bool:
@@ -353,7 +322,7 @@ def _stop(view: VmView, domain: Observed, why: str) -> Decision:
     """Ask the guest, then, after its grace period, end it."""
     if view.wanted.desired is None:
         # A record that cannot be read says nothing: the guest goes on.
-        return _wait(Phase.UNKNOWN, "its record in the store cannot be read; the guest is left running")
+        return wait(Phase.UNKNOWN, "its record in the store cannot be read; the guest is left running")
     memory = view.memory
     force = view.wanted.desired.force or (view.wanted.intent.force and why == "restart asked for")
     deleting = view.wanted.desired.wish is Wish.DELETED
@@ -372,135 +341,4 @@ def _stop(view: VmView, domain: Observed, why: str) -> Decision:
     if view.now - memory.stop_asked >= STOP_AGAIN and domain.phase is DomainPhase.RUNNING:
         return Decision(step=Step.SHUTDOWN, phase=phase, message=why)
     note = f"{why}; waiting for the guest to power off, {left:.0f} s left"
-    return _wait(phase, note, view.now + min(left, STOP_POLL))
-
-
-def _absent_claimed(view: VmView) -> Decision:
-    """The claim is ours and the domain is proven gone."""
-    claim, memory = view.claim, view.memory
-    assert claim is not None
-    if memory.provisioning:
-        if _runs_here(view):
-            return _wait(Phase.PROVISIONING, "making its disks", view.now + 5.0)
-        # The claim is kept until nothing writes to the new images any more.
-        return Decision(step=Step.CANCEL, phase=None, message=_stop_reason(view))
-    if view.here.lost:
-        return _wait(None, "this node was fenced; the master, or this node's next session, empties the claim")
-    if claim.migration is not None:
-        return _wait(None)  # this host was proven gone from it, and the target may have the guest
-    if view.seen.lingering:
-        # A killed QEMU's last write may still be under way: only the storage can say that it never arrives.
-        return Decision(
-            step=Step.CUT_OFF, phase=None, message=f"cutting off {', '.join(view.seen.lingering)}"
-        )
-    if claim.phase is ClaimPhase.RUNNING:
-        return Decision(step=Step.RELEASE, phase=None, message="the domain is gone")
-    if claim.uid != view.wanted.uid or _other_controller(view, claim):
-        return Decision(step=Step.RELEASE, phase=None, message="it was claimed for an earlier spec")
-    if _purges(view):
-        if why := view.elsewhere or view.unseen:
-            return Decision(step=Step.RELEASE, phase=None, message=why)
-        if _purge_failed(view):
-            # Under the claim nobody could unlock its images, and the node could not be drained.
-            return Decision(step=Step.RELEASE, phase=None, message="its purge has failed")
-        return Decision(step=Step.PURGE, phase=Phase.TERMINATING, message="trashing its images")
-    if not _runs_here(view):
-        return Decision(step=Step.RELEASE, phase=None, message=_stop_reason(view))
-    if view.wanted.outgrown:
-        return Decision(step=Step.RELEASE, phase=None, message=_to_be_judged(view))
-    if view.elsewhere:
-        return Decision(step=Step.RELEASE, phase=None, message=view.elsewhere)
-    if view.now < memory.retry_at:
-        if view.given_up:
-            return Decision(step=Step.RELEASE, phase=None, message="it failed here too often")
-        return _wait(None, "", memory.retry_at)
-    prepared = _prepared(view)
-    if prepared is None:
-        return Decision(step=Step.PREPARE, phase=Phase.PROVISIONING, message="looking at its disks")
-    if view.unseen:
-        return Decision(step=Step.RELEASE, phase=None, message=view.unseen)
-    if prepared.missing:
-        return Decision(step=Step.PROVISION, phase=Phase.PROVISIONING, message="making its disks")
-    if claim.phase is ClaimPhase.PROVISIONING or set(prepared.identities) != set(claim.disks):
-        return Decision(step=Step.EXTEND, phase=Phase.STARTING, message="claiming its disks")
-    return Decision(step=Step.CREATE, phase=Phase.STARTING, message="starting")
-
-
-def _purges(view: VmView) -> bool:
-    """Whether its images are still to be put aside. A fenced node leaves that to another: its claims may be
-    taken at any moment."""
-    deleting = view.wanted.desired is not None and view.wanted.desired.wish is Wish.DELETED
-    done = view.claim is not None and view.claim.purged
-    return deleting and view.wanted.purge and not done and not view.here.fenced
-
-
-def _purge_failed(view: VmView) -> bool:
-    """Whether the next try is not due yet."""
-    return view.memory.failed is Step.PURGE and view.now < view.memory.retry_at
-
-
-def _prepared(view: VmView) -> Prepared | None:
-    """What was found for this very spec."""
-    found = view.memory.prepared
-    same = found is not None and (found.uid, found.generation) == (view.wanted.uid, view.wanted.generation)
-    return found if same else None
-
-
-def _other_controller(view: VmView, claim: Claim) -> bool:
-    """Whether the spec names another controller than the one that the claim was made for."""
-    return bool(claim.controller and view.wanted.controller) and claim.controller != view.wanted.controller
-
-
-def _absent_unclaimed(view: VmView) -> Decision:
-    """Not running here, and not ours: claim it when it is bound to this node."""
-    if view.claim is not None and view.claim.node:
-        return _wait(None)
-    desired = view.wanted.desired
-    if desired is None or not _bound_here(view):
-        return _wait(_resting_phase(view) if _last_here(view) else None, desired.reason if desired else "")
-    if view.elsewhere and (_purges(view) or _runs_here(view)):
-        return _wait(Phase.UNKNOWN, view.elsewhere, view.now + LOOK_AGAIN)
-    if _purges(view):
-        if view.unseen:
-            return _wait(Phase.UNKNOWN, view.unseen, view.now + LOOK_AGAIN)
-        if _purge_failed(view):
-            return _wait(None, "", view.memory.retry_at)
-        return Decision(step=Step.CLAIM, phase=Phase.TERMINATING, message="claiming it to trash its images")
-    if desired.wish is Wish.RUN and view.wanted.leaving:
-        return _wait(Phase.STOPPED, view.wanted.leaving)
-    if not _runs_here(view):
-        return _wait(_resting_phase(view), desired.reason)
-    if view.wanted.outgrown:
-        return _wait(Phase.PENDING, _to_be_judged(view))
-    if view.now < view.memory.retry_at:
-        return _wait(None, "", view.memory.retry_at)
-    if _prepared(view) is None:
-        return Decision(step=Step.PREPARE, phase=Phase.PROVISIONING, message="looking at its disks")
-    if view.unseen:
-        return _wait(Phase.UNKNOWN, view.unseen, view.now + LOOK_AGAIN)
-    return Decision(step=Step.CLAIM, phase=Phase.PROVISIONING, message="claiming it")
-
-
-def _to_be_judged(view: VmView) -> str:
-    return (
-        f"its manifest has changed since it was placed on {view.here.node}: it waits for the master to look "
-        "whether it still fits there (`vcl cluster status` tells who is master)"
-    )
-
-
-def _last_here(view: VmView) -> bool:
-    """Whether this node was the last to run it, so that its status is this node's to write."""
-    emptied = view.claim is not None and not view.claim.node and view.claim.uid == view.wanted.uid
-    return emptied and view.reported_by == view.here.node
-
-
-def _resting_phase(view: VmView) -> Phase | None:
-    if view.wanted.desired is None:
-        return None
-    match view.wanted.desired.wish:
-        case Wish.DELETED:
-            return Phase.TERMINATING
-        case Wish.STOP:
-            return Phase.STOPPED
-        case Wish.RUN:
-            return None
+    return wait(phase, note, view.now + min(left, STOP_POLL))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from reconciler.planning.placement.desired import Desired
+from reconciler.planning.placement.desired import Desired, Wish
 from reconciler.resources.domains import Gone, Observed
 from reconciler.resources.records import Binding, Claim, Intent
 from reconciler.resources.status import Phase
@@ -167,6 +167,34 @@ class VmView:
     """Why it may run on a node that nobody has heard since the store was made or put back."""
     now: float
 
+    @property
+    def bound_here(self) -> bool:
+        """Whether this very VM is placed on this node."""
+        bound = self.binding
+        return bound is not None and (bound.node, bound.uid) == (self.here.node, self.wanted.uid)
+
+    @property
+    def runs_here(self) -> bool:
+        """Whether it is to run here now."""
+        wished = self.wanted.desired is not None and self.wanted.desired.wish is Wish.RUN
+        return wished and self.bound_here and not (self.here.fenced or self.wanted.leaving)
+
+    @property
+    def stop_reason(self) -> str:
+        """Why it is not to run here, in words."""
+        if self.wanted.desired is None:
+            return "its spec is not usable"
+        if self.wanted.desired.wish is not Wish.RUN:
+            return self.wanted.desired.reason
+        if self.here.fenced:
+            return "this node is being fenced"
+        if self.wanted.leaving:
+            return self.wanted.leaving
+        if self.binding is None:
+            return "it is not placed on this node any more"
+        why = f": {self.binding.reason}" if self.binding.reason else ""
+        return f"it goes to node {self.binding.node}{why}"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
@@ -177,3 +205,8 @@ class Decision:
     phase: Phase | None
     message: str = ""
     wake: float | None = None
+
+
+def wait(phase: Phase | None, message: str = "", wake: float | None = None) -> Decision:
+    """The decision to do nothing."""
+    return Decision(step=Step.WAIT, phase=phase, message=message, wake=wake)

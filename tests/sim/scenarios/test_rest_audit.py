@@ -9,8 +9,8 @@ import pytest
 
 from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.loops.store import views
-from reconciler.planning.guests import lifecycle
 from reconciler.planning.guests.intents import Verb
+from reconciler.planning.guests.view import VmView
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources.records import NodeIntent
 from reconciler.sim.people import by_hand
@@ -81,7 +81,7 @@ def test_an_end_for_nothing_is_found(people: People, monkeypatch, before: tuple[
     for verb in before:
         ask_of_vm(people.cluster, "r1", verb, "web")
         people.world.run_for(LATE + 5.0)
-    monkeypatch.setattr(lifecycle, "_runs_here", lambda view: False)
+    monkeypatch.setattr(VmView, "runs_here", False)
     with pytest.raises(InvariantBroken, match=f"vm web was ended on {people.home('web')} for nothing"):
         people.save("web", vm("web", ROOT, priority="5"), wait=LATE)
 
