@@ -58,7 +58,7 @@ def absent_claimed(view: VmView) -> Decision:
         return Decision(step=Step.RELEASE, phase=None, message=view.unseen)
     if prepared.missing:
         return Decision(step=Step.PROVISION, phase=Phase.PROVISIONING, message="making its disks")
-    if claim.phase is ClaimPhase.PROVISIONING or set(prepared.identities) != set(claim.disks):
+    if not view.claim_is_for_start or set(prepared.identities) != set(claim.disks):
         return Decision(step=Step.EXTEND, phase=Phase.STARTING, message="claiming its disks")
     return Decision(step=Step.CREATE, phase=Phase.STARTING, message="starting")
 

@@ -228,6 +228,9 @@ def _finish_start(view: VmView, domain: Observed, claim: Claim) -> Decision:
     memory = view.memory
     if memory.create_unknown:
         return _destroy(Phase.STARTING, "its creation was answered too late; it is ended and started again")
+    if not view.claim_is_for_start:
+        # The claim may lack its images, and then their clients would never be recorded.
+        return _destroy(Phase.STARTING, "its record is of another start; it never ran, and is ended")
     if view.seen.intruder:
         return _destroy(Phase.STARTING, f"{view.seen.intruder}; it never ran, and is ended")
     if view.now < memory.retry_at:

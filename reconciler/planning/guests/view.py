@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from reconciler.planning.placement.desired import Desired, Wish
 from reconciler.resources.domains import Gone, Observed
-from reconciler.resources.records import Binding, Claim, Intent
+from reconciler.resources.records import Binding, Claim, ClaimPhase, Intent
 from reconciler.resources.status import Phase
 
 
@@ -133,7 +133,7 @@ class Seen:
     age: float = 0.0
     """Seconds since this daemon first saw this run of the domain."""
     dated: bool = False
-    """Its claim is of an older store, which may not know that its file systems stand still."""
+    """Its claim is of an older store, which may not know its start, or that its file systems stand still."""
     takeable: bool = False
     """The domain carries a mark of this cluster, or of one that the node belonged to, if of another node."""
     cut_short: bool = False
@@ -178,6 +178,13 @@ class VmView:
         """Whether it is to run here now."""
         wished = self.wanted.desired is not None and self.wanted.desired.wish is Wish.RUN
         return wished and self.bound_here and not (self.here.fenced or self.wanted.leaving)
+
+    @property
+    def claim_is_for_start(self) -> bool:
+        """Whether a domain may have been made under the claim as it is: it has all images, and is not an
+        older store's."""
+        has_all = self.claim is not None and self.claim.phase is not ClaimPhase.PROVISIONING
+        return has_all and not self.seen.dated
 
     @property
     def stop_reason(self) -> str:

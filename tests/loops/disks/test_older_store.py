@@ -9,14 +9,16 @@ import pytest
 
 from reconciler.loops.manifests.apply import Manifests
 from reconciler.resources import keys
+from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Claim, SpecRecord, load
+from reconciler.resources.records import Claim, ClaimPhase, SpecRecord, load
 from reconciler.resources.status import Phase
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.verbs import ask_where_it_is
 from reconciler.sim.world import World
-from tests.loops.people import ROOT, People, pool, vm
+from tests.loops.people import ROOT, People, pool, put_back, vm
+from tests.sim.site.site import Site
 
 pytestmark = pytest.mark.slow
 
@@ -66,6 +68,24 @@ def test_a_purge_that_an_older_store_has_half_of_keeps_the_disk_of_a_later_vm(pe
     assert people.files.trashed == trashed
     assert people.files.get(FILE).inode == later
     assert "kept files/web.root: it is another image than the store knows" in people.events("web")
+
+
+@pytest.mark.parametrize("phase", [ClaimPhase.PROVISIONING, ClaimPhase.STARTING])
+def test_a_domain_that_never_ran_is_not_let_run_under_the_claim_of_an_older_start(phase: ClaimPhase) -> None:
+    """That claim has no image yet, or another one than the domain."""
+    with World(seed=3) as world:
+        site = Site(world, audited=False)
+        world.run_until(lambda: site.claim().node and site.claim().phase is phase, 30.0, "it is claimed")
+        backup, home = world.storage.cluster.backup(), site.owner()
+        site.started()
+        (guest,) = site.cluster.guests(home)
+        for name in site.cluster.hosts:
+            world.node(name).kill()
+        by_hand.put(site.cluster, home, replace(guest, pause=PauseReason.STARTING))
+        put_back(site.cluster, backup)
+        (now,) = site.cluster.guests(home)
+        assert (now.incarnation != guest.incarnation, now.pause) == (True, PauseReason.NONE)
+        assert site.on(home)[-1].client in site.claim().clients
 
 
 def test_a_purge_waits_for_a_host_that_is_not_heard_since_an_older_store(people: People) -> None:
