@@ -21,7 +21,7 @@ from reconciler.loops.host.workqueue import WorkQueue
 from reconciler.loops.migration.resuming import GuestClocks, still_ours
 from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
-from reconciler.planning.guests.lifecycle import migrates_here
+from reconciler.planning.guests.lifecycle import is_of_run, migrates_here
 from reconciler.planning.migration.resolving import NEVER_RAN
 from reconciler.planning.migration.sides import (
     BRIEFLY,
@@ -397,9 +397,24 @@ class MigrationHost:
         if kept.offer or kept.obstacle:
             return
         try:
+            await self._refuse_unlike_its_claim(here)
             kept.offer = await here.migrator.offer(here.guest, timeout=self._context.deadlines.act)
         except MigrationRefused as error:
             kept.obstacle = str(error)
+
+    async def _refuse_unlike_its_claim(self, here: _Here) -> None:
+        """The target goes by the claim's images, and an older store may have others than the guest: it would
+        wait for one that is never opened, or miss the client of one. Raises MigrationRefused."""
+        seen, name = await self._observe(here), here.guest.name
+        if isinstance(seen, Gone) or seen.uid != here.guest.uid:
+            return  # its look tells
+        if not is_of_run(here.claim, seen):
+            raise MigrationRefused("its record is of an earlier run", cure="ask again")
+        try:
+            await self._clients.opened(here.claim.disks)
+        except ControllerUnavailable as error:
+            cure = f"if it has that disk no more, `vcl restart {name}` mends the record"
+            raise MigrationRefused(f"it is not as its record says: {error.message}", cure=cure) from error
 
     async def _door(self, here: _Here, kept: _Kept) -> bool:
         """Open it, or shut it, as the record says; whether it is open."""

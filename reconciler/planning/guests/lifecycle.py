@@ -228,7 +228,7 @@ def _finish_start(view: VmView, domain: Observed, claim: Claim) -> Decision:
     memory = view.memory
     if memory.create_unknown:
         return _destroy(Phase.STARTING, "its creation was answered too late; it is ended and started again")
-    if not view.claim_is_for_start:
+    if not view.claim_is_for_start or (claim.phase is ClaimPhase.RUNNING and not is_of_run(claim, domain)):
         # The claim may lack its images, and then their clients would never be recorded.
         return _destroy(Phase.STARTING, "its record is of another start; it never ran, and is ended")
     if view.seen.intruder:
@@ -251,9 +251,13 @@ def _finish_start(view: VmView, domain: Observed, claim: Claim) -> Decision:
 def is_of_earlier_run(claim: Claim, domain: Observed) -> bool:
     """Whether the domain goes on since a start that its claim does not know: an older store was put back, or
     somebody let run what vcl was about to start. What the claim says of images and clients is not its."""
+    return not (is_of_run(claim, domain) or never_ran(domain))
+
+
+def is_of_run(claim: Claim, domain: Observed) -> bool:
+    """Whether the claim has recorded this very run."""
     processes = {client for client in domain.clients if not is_network_client(client)}
-    known = claim.phase is ClaimPhase.RUNNING and processes <= set(claim.clients)
-    return not (known or never_ran(domain))
+    return claim.phase is ClaimPhase.RUNNING and processes <= set(claim.clients)
 
 
 def _keep_running(view: VmView, domain: Observed, claim: Claim) -> Decision:

@@ -8,6 +8,8 @@ from dataclasses import replace
 import pytest
 
 from reconciler.loops.manifests.apply import Manifests
+from reconciler.planning.guests.intents import Verb
+from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
@@ -15,7 +17,8 @@ from reconciler.resources.records import Claim, ClaimPhase, SpecRecord, load
 from reconciler.resources.status import Phase
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.people import by_hand
-from reconciler.sim.scenarios.verbs import ask_where_it_is
+from reconciler.sim.scenarios.expect import running
+from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm, ask_to_migrate, ask_where_it_is
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, pool, put_back, vm
 from tests.sim.site.site import Site
@@ -86,6 +89,45 @@ def test_a_domain_that_never_ran_is_not_let_run_under_the_claim_of_an_older_star
         (now,) = site.cluster.guests(home)
         assert (now.incarnation != guest.incarnation, now.pause) == (True, PauseReason.NONE)
         assert site.on(home)[-1].client in site.claim().clients
+
+
+IN_CEPH = "{name: root, size: 1Gi, pool: ceph}", "{name: data, size: 1Gi, pool: ceph}"
+
+
+def test_a_guest_that_has_let_go_of_a_disk_since_is_not_left_standing_by_a_migration() -> None:
+    """The target would wait for its copy to open that image."""
+    with World(seed=3) as world:
+        site = Site(world, vm=vm("web", *IN_CEPH).encode(), audited=False).started()
+        backup = world.storage.cluster.backup()
+        site.cluster.save("r1", "web.yaml", vm("web", IN_CEPH[0]).encode())
+        world.run_for(90.0)
+        put_back(site.cluster, backup)
+        ask_to_migrate(site.cluster, "r1", "web")
+        world.run_for(30.0)
+        assert running(site.cluster, "web") == [site.owner()]
+        assert world.log.said("`vcl restart web` mends the record")
+
+
+@pytest.mark.parametrize("pause", [PauseReason.NONE, PauseReason.STARTING], ids=["it runs", "it never ran"])
+def test_a_drain_does_not_migrate_a_guest_under_the_claim_of_an_earlier_run(pause: PauseReason) -> None:
+    """It has one more disk by now; its host gets as far as to say what runs there, and looks at it late."""
+    with World(seed=3) as world:
+        site = Site(world, vm=vm("web", IN_CEPH[0]).encode(), audited=False).started()
+        cluster, home, backup = site.cluster, site.owner(), world.storage.cluster.backup()
+        cluster.save("r1", "web.yaml", vm("web", *IN_CEPH).encode())
+        ask_of_vm(cluster, "r1", Verb.RESTART, "web")
+        world.run_for(30.0)
+        (guest,) = cluster.guests(home)
+        world.node(home).kill()
+        by_hand.put(cluster, home, replace(guest, pause=pause))
+        cluster.hosts[home].suffer(Faults(unavailable=("observe",)))
+        put_back(cluster, backup)
+        ask_of_node(cluster, "r1", NodeVerb.DRAIN, home)
+        world.run_for(5.0)
+        cluster.hosts[home].suffer(Faults())
+        world.run_until(lambda: running(cluster, "web") not in ([], [home]), 90.0, "it has left")
+        assert not world.log.said("is handed over")
+        assert {it.client for it in site.on(site.owner())} < set(site.claim().clients)
 
 
 def test_a_purge_waits_for_a_host_that_is_not_heard_since_an_older_store(people: People) -> None:
