@@ -101,7 +101,11 @@ class Operators:
         request = ShutdownRequest(deadline=random.choice((0.0, 5.0, 60.0)), local=random.random() < 0.4)
         ask_to_shut_down(cluster, self._on(), request)
         for _ in range(2):
-            cluster.world.schedule.call_later(random.uniform(0.0, 30.0), ask_to_start, cluster, self._on())
+            cluster.world.schedule.call_later(random.uniform(0.0, 30.0), self._start, self._on())
+
+    def _start(self, on: str) -> None:
+        if not self.at_work:
+            ask_to_start(self._cluster, on)
 
     def _go_on(self) -> None:
         """For ever: the store may be away, or an older one be put back."""
@@ -109,6 +113,6 @@ class Operators:
         for vm in VMS:
             if load(Intent, stored(cluster, keys.intent(Kind.VIRTUAL_MACHINE, vm)) or b"{}").paused:
                 ask_of_vm(cluster, self._on(), Verb.RESUME, vm)
-        if not self.at_work and any(host.orders.stand for host in cluster.hosts.values()):
-            ask_to_start(cluster, self._on())
+        if any(host.orders.stand for host in cluster.hosts.values()):
+            self._start(self._on())
         cluster.world.schedule.call_later(2.0, self._go_on)
