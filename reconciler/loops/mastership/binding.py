@@ -18,7 +18,14 @@ from reconciler.loops.migration.master import Migrations
 from reconciler.loops.migration.rebalancing import Rebalancer, RebalancerContext, Situation
 from reconciler.loops.migration.requests import Ask, new_migration
 from reconciler.loops.placement.context import MasterContext
-from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm, runs
+from reconciler.loops.placement.input import (
+    away,
+    migrations_by_vm,
+    read_constraints,
+    read_nodes,
+    read_vm,
+    runs,
+)
 from reconciler.loops.placement.writes import placed_status
 from reconciler.loops.store.writer import conflicts
 from reconciler.planning.placement.desired import Wish
@@ -265,7 +272,8 @@ class Master:
             if not asked.drain and (before is None or (before.finished and not before.away)):
                 continue
             guests = guests_of(list(self._records.values())) if guests is None else guests
-            after = drain_status(name, before, asked, guests, evictions, now)
+            absent = away(views, self._context.absent, name)
+            after = drain_status(name, before, asked, guests, evictions, now, absent)
             if after is not None and after != before and await self._write({}, {key: dump(after)}):
                 self._tell_drain(name, asked, before, after)
 

@@ -231,17 +231,22 @@ def read_nodes(
         labels: Mapping[str, str] = record.metadata.labels if record is not None else {}
         edit, labels = edited.get(name, (None, labels))
         asked = views.node_in_force(name, edit)
-        away = "is being fenced" if views.exists(keys.fence(name)) else absent(name)
+        gone = away(views, absent, name)
         goes = ""
         if asked.shutdown is not None:
             goes = GOES_DOWN if asked.shutdown.boot_id else SHUT_DOWN_ALONE
-        view = node_view(name, asked.spec, status, labels, absent=away or goes)
+        view = node_view(name, asked.spec, status, labels, absent=gone or goes)
         drained = views.record(keys.master_status(Kind.NODE, name), NodeMasterStatus)
         recalls = frozenset(drained.away) if asked.bring_back and drained is not None else frozenset[str]()
-        leaving = bool(asked.drain) and not (away or asked.stops)
-        renamed = bool(away) and any(not absent(other) for other in _same_boot(views, name))
+        leaving = bool(asked.drain) and not (gone or asked.stops)
+        renamed = bool(gone) and any(not absent(other) for other in _same_boot(views, name))
         found.append(replace(view, leaving=leaving, renamed=renamed, recalls=recalls, parallel=parallel))
     return found
+
+
+def away(views: Views, absent: Callable[[str], str], node: str) -> str:
+    """Why nothing is asked of the node, or nothing. `absent`: as in `read_nodes`."""
+    return "is being fenced" if views.exists(keys.fence(node)) else absent(node)
 
 
 def _same_boot(views: Views, node: str) -> list[str]:

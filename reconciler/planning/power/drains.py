@@ -22,10 +22,12 @@ def drain_status(
     guests: Sequence[Guest],
     evictions: Evictions,
     now: str,
+    absent: str = "",
 ) -> NodeMasterStatus | None:
-    """The record of this node's drain now; None when there never was one. `now`: wall-clock time."""
+    """The record of this node's drain now; None when there never was one. `now`: wall-clock time; `absent`:
+    why nothing is asked of the node."""
     if asked.drain:
-        return _going_on(name, before, asked, guests, evictions, now)
+        return _going_on(name, before, asked, guests, evictions, now, absent)
     if before is None:
         return None
     away = _still_away(name, before.away, guests) if asked.bring_back else ()
@@ -50,6 +52,7 @@ def _going_on(
     guests: Sequence[Guest],
     evictions: Evictions,
     now: str,
+    absent: str,
 ) -> NodeMasterStatus:
     id = asked.drain
     if asked.stops:
@@ -60,6 +63,7 @@ def _going_on(
         before = NodeMasterStatus(uid=name, drain=id, started=now, away=earlier)
     why = {held.vm: held.reason for held in evictions.held if held.node == name}
     begun = {move.vm: move for move in evictions.moves if move.source == name}
+    later = f"it cannot leave yet: node {name} {absent}" if absent else NEXT
     waiting = []
     for guest in guests:
         vm = guest.demand.name
@@ -74,8 +78,8 @@ def _going_on(
         elif guest.demand.node == name and guest.demand.going and not guest.demand.fixed:
             waiting.append(DrainWait(vm=vm, reason="it is being stopped", going=True))
         elif guest.demand.node == name and guest.leaving is None and not guest.demand.going:
-            reason = DOWN if asked.stops else why.get(vm, NEXT)
-            waiting.append(DrainWait(vm=vm, reason=reason, going=reason in (NEXT, DOWN)))
+            reason = DOWN if asked.stops else why.get(vm, later)
+            waiting.append(DrainWait(vm=vm, reason=reason, going=reason in (later, DOWN)))
     stopped = [each.vm for each in waiting if each.reason == DOWN and asked.lets_go]
     empty = not any(name in (guest.demand.node, guest.leaving) for guest in guests)
     return replace(

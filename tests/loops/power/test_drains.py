@@ -295,6 +295,20 @@ def test_a_drain_says_that_it_waits_for_a_start(site: Site) -> None:
     site.world.run_until(lambda: site.drain(home).get("phase") == "Drained", 30.0, "it is empty")
 
 
+def test_a_drain_says_that_it_waits_for_a_node_whose_daemon_is_off(site: Site) -> None:
+    site.ask("r2", NodeVerb.CORDON, "r1")
+    site.run("web")
+    home = site.owner("web")
+    site.world.node(home).stop()
+    site.world.run_for(10.0)
+    site.ask("r1", NodeVerb.DRAIN, home)
+    site.world.run_for(5.0)
+    (waits,) = site.drain(home)["waiting"]
+    assert waits["reason"] == f"it cannot leave yet: node {home} is stopped"
+    site.world.node(home).start()
+    site.world.run_until(lambda: site.drain(home).get("phase") == "Drained", 60.0, "it is empty")
+
+
 @pytest.mark.parametrize("what", ["cordon", "daemon"])
 def test_no_guest_is_shut_down_because_its_migration_never_began(site: Site, what: str) -> None:
     """Its target is cordoned, or its target's vcld is away for a moment, while it waits for its turn."""
