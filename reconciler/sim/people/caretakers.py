@@ -69,9 +69,11 @@ class Caretakers:
         return said if said is not None and said.drain == self._intent(node).drain else None
 
     def _is_drained(self, node: str) -> bool:
-        """By the master's word, and by the host's guests."""
-        drain, guests = self._drain_of(node), self._cluster.guests(node)
-        return drain is not None and bool(drain.finished) and all(it.life is not Life.ALIVE for it in guests)
+        """By the master's word, and by the host's guests; one that no manifest is about is left alone."""
+        cluster, drain = self._cluster, self._drain_of(node)
+        living = (guest.name for guest in cluster.guests(node) if guest.life is Life.ALIVE)
+        left = any(stored(cluster, keys.spec(Kind.VIRTUAL_MACHINE, name)) for name in living)
+        return drain is not None and bool(drain.finished) and not left
 
     def _open(self, names: list[str]) -> None:
         """All nodes take VMs again. For ever: the store may be away, or an older one be put back."""
