@@ -47,6 +47,7 @@ from reconciler.loops.status.objects import Objects
 from reconciler.loops.status.usage import UsageDesk
 from reconciler.loops.store.cache import StoreCache
 from reconciler.loops.store.writer import Writer
+from reconciler.planning.fencing.homecoming import last_session
 from reconciler.planning.membership.liveness import Standing
 from reconciler.ports.controller import Controller
 from reconciler.resources import keys
@@ -195,7 +196,7 @@ class Daemon:
     async def _begin(self, outside: Outside) -> _Entered:
         """Raises StoreError."""
         known = self._seen_file.load()
-        after = known.session if known is not None else 0
+        after = last_session(known, self._homecoming.last())
         begun = await begin(outside.store, entry(self._config, outside.addresses()), CLOCK, IDS, after=after)
         trusted = await trust(outside.store, known, begun, accept=self._accept_store)
         cache = StoreCache(outside.store)

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.planning.membership.machines import Machine
+from reconciler.planning.membership.store_memory import Seen
 from reconciler.resources.membership import Member
 
 
@@ -70,6 +71,12 @@ def way_in(last: LastRun | None, now: LastRun) -> str:
         f"`vcl node confirm-down {now.node}`. If that is refused because this host answers, switch this "
         "host off, say it again, and switch it on"
     )
+
+
+def last_session(seen: Seen | None, last: LastRun | None) -> int:
+    """The highest number that this host has had. A daemon that waits for its store speaks as that of `last`;
+    `seen` is written later, and may lack it."""
+    return max((each.session for each in (seen, last) if each is not None), default=0)
 
 
 def after_arrival(last: LastRun | None, now: LastRun, session: int) -> LastRun:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from reconciler.loops.mastership.mastership import absence
 from reconciler.loops.placement.input import runs
 from reconciler.loops.store.views import Views
 from reconciler.resources import keys
@@ -18,6 +19,10 @@ def leftovers(cluster: SimCluster, views: Views) -> Iterator[str]:
     for name, host in sorted(cluster.hosts.items()):
         if views.exists(keys.fence(host.node)):
             yield f"{name} is still fenced"
+        if (loops := cluster.loops(name)) is not None:
+            for other in cluster.hosts.values():
+                if why := absence(loops.ports, loops.membership, other.node):
+                    yield f"for {name}, {other.node} {why}"
         for guest in cluster.guests(name):
             if guest.life is Life.ALIVE and guest.frozen:
                 yield f"the file systems of {guest.name} on {name} stand still"

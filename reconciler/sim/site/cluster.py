@@ -39,6 +39,7 @@ from reconciler.loops.store.writer import Writer
 from reconciler.planning.fencing.homecoming import (
     LastRun,
     after_arrival,
+    last_session,
     may_let_itself_in,
     speaks_for,
     way_in,
@@ -287,7 +288,7 @@ class SimCluster:
         async def attempt() -> _Entered:
             if may:
                 self._let_in(ports.address)
-            after = host.seen.session if host.seen is not None else 0
+            after = last_session(host.seen, host.last_run)
             begun = await begin(ports.store, identity, ports.clock, ports.ids, after=after)
             trusted = await trust(ports.store, host.seen, begun, accept=accept)
             cache = StoreCache(ports.store)

@@ -15,7 +15,11 @@ from reconciler.resources.membership import Member
 from reconciler.resources.records import Claim, SchemaRecord, Session, dump, load
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.clock import SeededIds, VirtualClock
+from reconciler.sim.scenarios.leftovers import leftovers
 from reconciler.sim.store import MemoryStore
+from reconciler.sim.world import World
+from tests.loops.people import put_back
+from tests.sim.site.site import Site
 
 HOST = HostIdentity(node="r1", boot_id="b1", machine_id="m1")
 
@@ -113,3 +117,22 @@ async def test_a_single_node_with_a_new_machine_id_keeps_its_vms() -> None:
     await begin(store, entry, VirtualClock(), ids, after=1)
     found = await store.get([keys.claim("web")])
     assert load(Claim, found[keys.claim("web")].value) == replace(claim, machine="m2")
+
+
+@pytest.mark.slow
+def test_a_node_is_heard_whose_last_session_neither_the_older_store_nor_its_memory_of_that_has() -> None:
+    """While it waits for the store it speaks as that session, with high numbers. The next must be another."""
+    with World(seed=3) as world:
+        cluster = Site(world, audited=False).started().cluster
+        backup, host, machine = world.storage.cluster.backup(), cluster.hosts["r2"], world.node("r2")
+        machine.kill()
+        machine.start()
+        world.run_until(lambda: host.last_run.session > host.seen.session, 10.0, "it has begun")
+        machine.kill()
+        put_back(cluster, backup, but="r2")
+        world.storage.cut("r2")
+        machine.start()
+        world.run_for(5.0)
+        world.storage.heal("r2")
+        world.run_for(30.0)
+        assert list(leftovers(cluster, cluster.loops("r1").views)) == []

@@ -35,9 +35,15 @@ def test_a_host_that_is_fenced_until_it_is_back(site: Site) -> None:
     host = site.owner()
     site.vanish(host)
     assert site.failed_over_from(host)
-    assert left(site) == [f"{host} is still fenced"]
+    assert f"{host} is still fenced" in left(site)
     site.awake(host)
     site.world.run_until(lambda: site.master() and not left(site), 60.0, "nothing is left")
+
+
+def test_nodes_that_do_not_hear_each_other(site: Site) -> None:
+    site.world.faults.do("cut r2 r3")
+    site.world.run_for(10.0)
+    assert left(site) == ["for r2, r3 is degraded", "for r3, r2 is degraded"]
 
 
 def test_a_migration_that_is_open(site: Site) -> None:
