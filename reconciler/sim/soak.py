@@ -240,6 +240,12 @@ class _Run:
         if plan.operators:
             self._operators.start_all_anew()
             self._wait(limit, self._trouble)
+        if plan.fencing and plan.nodes > 2 and not plan.stutter:
+            dies = world.node(Random(plan.seed).choice(world.names[1:]))  # people answer on the first
+            dies.power_off()
+            self._wait(limit, self._not_running)
+            dies.power_on()
+            self._wait(limit, self._trouble)
         if lost := self._invariants.files.lost():
             raise InvariantBroken(f"{'; '.join(lost)} ({world.reproducer})")
         return well_after
@@ -301,6 +307,12 @@ class _Run:
             if status is None or status.phase is not Phase.RUNNING or status.node != binding.node:
                 return f"vm {vm} runs on {binding.node}, and its status is {status}"
         return next(leftovers(self._cluster, views), "")
+
+    def _not_running(self) -> str:
+        cluster = self._cluster
+        records = ((vm, stored(cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm))) for vm in VMS)
+        wanted = (vm for vm, it in records if it and not load(SpecRecord, it).metadata.deletion_timestamp)
+        return next((f"vm {vm} has not failed over" for vm in wanted if not running(cluster, vm)), "")
 
     def _best(self) -> str:
         loops = self._cluster.loops(_epoch(self._cluster).holder)

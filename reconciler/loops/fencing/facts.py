@@ -195,10 +195,14 @@ class FactReader:
         return tuple(sorted(found))
 
     def _others(self, node: str) -> dict[str, str]:
-        """Whose the storage addresses of the other nodes are."""
-        sessions = self._given.views.records(keys.SESSIONS, Session).items()
+        """Whose the storage addresses of the other members are. The session of a node that was deleted
+        stays, and its address may be another's by now."""
+        views = self._given.views
         return {
-            address: other for other, session in sessions if other != node for address in session.addresses
+            address: other
+            for other, session in views.records(keys.SESSIONS, Session).items()
+            if other != node and views.exists(keys.member(other))
+            for address in session.addresses
         }
 
     def _went_down(self, node: str) -> bool:

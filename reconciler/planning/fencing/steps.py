@@ -239,7 +239,7 @@ def _proceed(facts: FenceFacts, record: FenceRecord) -> NextStep:
     step = _seek_proof(facts, record, order, reasons)
     if step is not None:
         return step
-    return Wait(reasons=(*still_missing(facts, record), *reasons))
+    return Wait(reasons=(*still_missing(facts, record), *dict.fromkeys(reasons)))
 
 
 def _heard_now(facts: FenceFacts) -> bool:
