@@ -8,6 +8,7 @@ from reconciler.resources import keys
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, Life
 from reconciler.sim.people import by_hand
+from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import World
 from tests.sim.site.site import Site
@@ -97,11 +98,9 @@ def test_a_start_that_a_daemon_has_left_and_that_never_opens_its_image_is_made_a
 def test_a_host_is_fenced_though_a_node_that_was_deleted_had_its_address() -> None:
     with World(seed=3) as world:
         site = Site(world).started()
-        home, storage = site.owner(), world.storage.cluster
-        former = Put(
-            key=keys.session("r9"), value=storage.get([keys.session(home)])[keys.session(home)].value
-        )
-        storage.apply(Txn(id="former", puts=(former,)))
+        home = site.owner()
+        former = Put(key=keys.session("r9"), value=stored(site.cluster, keys.session(home)))
+        world.storage.cluster.apply(Txn(id="former", puts=(former,)))
         world.run_for(1.0)
         world.node(home).power_off()
         assert site.failed_over_from(home)
