@@ -39,14 +39,22 @@ def peers(machine: Machine, config: NodeConfig, diagnosis: Diagnosis) -> Iterato
             message=f"this node, {me}, is none of the members {', '.join(sorted(diagnosis.members))}",
             cure="it becomes one when its vcld starts; if it has another name there, set `node`",
         )
+    members: dict[str, Member] = {}
     for name, value in sorted(diagnosis.members.items()):
-        if name == me:
-            continue
         try:
-            member = load(Member, value)
+            members[name] = load(Member, value)
         except (InvalidInput, ValueError):
             continue
+    mine = members.pop(me, None)
+    for name, member in members.items():
         yield _peer(name, f"{member.address}:{member.port}", machine.dial(member.address, member.port))
+        if mine is not None and member.address == mine.address:
+            yield Finding(
+                check="members",
+                level=Level.WARN,
+                message=f"{name} has this node's address: Ceph fences neither, so no VM fails over",
+                cure=f"if that is a former name of this host: `vcl delete node {name}`",
+            )
     if len(diagnosis.members) == 2:
         yield Finding(
             check="members",

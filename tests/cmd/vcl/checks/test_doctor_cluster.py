@@ -298,6 +298,12 @@ def test_a_node_that_is_no_member_is_told(well: Machine) -> None:
     assert "this node, r1, is none of the members r2, r3, r4" in only(with_ceph(well, members=more)).message
 
 
+def test_a_former_name_of_this_host_that_is_still_a_member_is_named(well: Machine) -> None:
+    finding = only(with_ceph(well, members={**GOOD.members, "old": GOOD.members["r1"]}))
+    assert "old has this node's address" in finding.message
+    assert "`vcl delete node old`" in finding.cure
+
+
 def test_two_nodes_are_told_that_nothing_fails_over(well: Machine) -> None:
     members = {name: value for name, value in GOOD.members.items() if name != "r3"}
     assert "nothing fails over" in only(with_ceph(well, members=members)).message
