@@ -34,7 +34,7 @@ def test_the_spare_disk_goes_from_guest_to_guest_and_all_run_in_the_end(site: Si
     assert len(writers) > 2
     for words in ("vcl pause", "vcl restart", "vcl reset", "vcl cluster start"):
         assert site.world.log.said(words)
-    assert running(site.cluster, "web")
+    assert [vm for vm in (*VMS, "web") if not running(site.cluster, vm)] == []
 
 
 def test_after_the_end_they_start_the_cluster_only_when_its_shutdown_has_ended_all_guests(site: Site) -> None:

@@ -35,7 +35,7 @@ def test_a_host_that_is_fenced_until_it_is_back(site: Site) -> None:
     host = site.owner()
     site.vanish(host)
     assert site.failed_over_from(host)
-    assert f"{host} is still fenced" in left(site)
+    assert [each for each in left(site) if not each.startswith("for ")] == [f"{host} is still fenced"]
     site.awake(host)
     site.world.run_until(lambda: site.master() and not left(site), 60.0, "nothing is left")
 
