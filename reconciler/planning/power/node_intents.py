@@ -71,9 +71,8 @@ BY_MANIFEST = "manifest"
 def in_force(spec: NodeSpec, intent: NodeIntent) -> InForce:
     """What counts now."""
     intent = _standing(spec, intent)
-    cordoned = spec.unschedulable if intent.unschedulable is None else intent.unschedulable
-    maintenance = spec.maintenance if intent.maintenance is None else intent.maintenance
-    drain = (intent.drain or "") if cordoned or maintenance else ""
+    cordoned, maintenance = _closed(spec, intent)
+    drain = intent.drain or ""
     if maintenance:
         drain = drain or intent.manifest_drain or BY_MANIFEST
     shutdown = intent.shutdown
@@ -150,7 +149,14 @@ def _standing(spec: NodeSpec, intent: NodeIntent) -> NodeIntent:
         intent = replace(intent, unschedulable=None, drain=intent.drain if intent.maintenance else None)
     if intent.maintenance is not None and intent.spec_maintenance != spec.maintenance:
         intent = replace(intent, maintenance=None, drain=intent.drain if intent.unschedulable else None)
-    return intent
+    # A drain of a node that only its manifest cordoned is over too, or the next cordon would be a drain.
+    return replace(intent, drain=None) if intent.drain and not any(_closed(spec, intent)) else intent
+
+
+def _closed(spec: NodeSpec, intent: NodeIntent) -> tuple[bool, bool]:
+    """Whether it is cordoned, and whether it is in maintenance."""
+    cordoned = spec.unschedulable if intent.unschedulable is None else intent.unschedulable
+    return cordoned, spec.maintenance if intent.maintenance is None else intent.maintenance
 
 
 def _changed(request: NodeRequest, name: str, spec: NodeSpec, intent: NodeIntent) -> NodeIntent:
@@ -179,7 +185,8 @@ def _changed(request: NodeRequest, name: str, spec: NodeSpec, intent: NodeIntent
             return replace(intent, maintenance=on, drain=now.drain or request.id, bring_back=False)
         case NodeVerb.MAINTENANCE_OFF:
             off = _over(spec.maintenance, False)
-            return replace(intent, maintenance=off, drain=None, bring_back=request.bring_back)
+            drain = None if now.spec.maintenance else intent.drain
+            return replace(intent, maintenance=off, drain=drain, bring_back=request.bring_back)
         case NodeVerb.SHUTDOWN:
             return replace(intent, shutdown=_shutdown(request, intent), bring_back=False)
 

@@ -77,6 +77,19 @@ def test_a_manifest_that_uncordons_ends_the_drain() -> None:
     assert now(edited, draining) == (True, False, "")
 
 
+def test_a_drain_that_the_manifest_has_ended_does_not_come_back_with_the_next_cordon() -> None:
+    draining = ask(NodeVerb.DRAIN, CORDONED)
+    assert now(CORDONED, draining) == (True, False, "id1")
+    assert now(PLAIN, draining) == (False, False, "")
+    assert now(PLAIN, ask(NodeVerb.CORDON, PLAIN, draining)) == (True, False, "")
+    assert asks_nothing(kept(PLAIN, draining, "id2")), "nor with the manifest's"
+
+
+def test_the_end_of_a_maintenance_that_there_is_not_leaves_a_drain_alone() -> None:
+    draining = ask(NodeVerb.DRAIN)
+    assert ask(NodeVerb.MAINTENANCE_OFF, PLAIN, draining) is draining
+
+
 def test_maintenance_drains_and_outlasts_a_cordon() -> None:
     resting = ask(NodeVerb.MAINTENANCE_ON, PLAIN, ask(NodeVerb.CORDON))
     assert now(PLAIN, resting) == (True, True, "id1")
