@@ -104,7 +104,7 @@ def absent_unclaimed(view: VmView) -> Decision:
             return wait(None, "", view.memory.retry_at)
         return Decision(step=Step.CLAIM, phase=Phase.TERMINATING, message="claiming it to trash its images")
     if desired.wish is Wish.RUN and view.wanted.leaving:
-        return wait(Phase.STOPPED, view.wanted.leaving)
+        return wait(Phase.PENDING, view.wanted.leaving)
     if not view.runs_here:
         return wait(_resting_phase(view), desired.reason)
     if view.wanted.outgrown:

@@ -265,8 +265,9 @@ def _conditions(parts: _Parts, phase: Phase, manifest: Mapping[str, Any] | None)
     if _refused(parts) and not _still_refused(parts, phase):
         del found[ConditionType.PLACED]
     stale = phase not in _READY and _is_true(found, ConditionType.READY)
-    # Why it was not ready before is over once the master has found no place for it, or fences its node.
+    # Why it was not ready before is over once it is stopped, has no place, or its node is fenced.
     stale |= phase in (Phase.UNSCHEDULABLE, Phase.FENCING) or bool(parts.doubt)
+    stale |= phase is Phase.STOPPED and _word(parts.node.get("phase")) is not phase
     if stale or ConditionType.READY not in found:
         since = parts.fence.began if phase is Phase.FENCING and parts.fence else ""
         if phase is Phase.UNSCHEDULABLE:

@@ -9,6 +9,7 @@ import pytest
 
 from reconciler.loops.guests.intents import Intents
 from reconciler.planning.power.node_intents import NodeVerb
+from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.infrastructure import ShutdownPolicy
 from reconciler.resources.kinds import Kind
@@ -135,6 +136,9 @@ def test_frozen_vms_are_shut_down_and_wait_for_their_host_which_nobody_fences(si
     site.world.run_for(120.0)
     assert (site.runs("a"), site.runs("b"), site.fenced()) == ([], [], [])
     assert (site.bound("a"), site.bound("b")) == ("r3", "r3")
+    shown = merged_object(site.cluster.loops("r1").cache, Kind.VIRTUAL_MACHINE, "a")["status"]
+    assert shown["phase"] == "Pending"
+    assert shown["message"] == "node r3 goes down; it starts again when that is back"
     site.world.node("r3").power_on()
     site.world.run_until(lambda: site.runs("a") == site.runs("b") == ["r3"], 60.0, "they run there again")
     assert site.stored(keys.intent(Kind.NODE, "r3")) is None

@@ -143,6 +143,12 @@ def test_why_it_had_no_place_is_over_once_it_is_stopped_or_deleted() -> None:
         assert [c["type"] for c in shown["conditions"]] == ["ManifestValid", "Ready"]
 
 
+def test_so_is_what_a_node_last_said_of_a_start() -> None:
+    said = running("web", phase=Phase.PROVISIONING)[STATUS]
+    _, ready = status({STATUS: said}, runStrategy="Halted")["conditions"]
+    assert (ready["status"], ready["reason"]) == ("False", "Stopped")
+
+
 def test_a_halted_vm_says_so() -> None:
     assert "runStrategy is Halted" in status({}, runStrategy="Halted")["message"]
 
