@@ -183,7 +183,8 @@ class Rebalancer:
         ]
         return Weather(
             power_on=views.power_on(),
-            fenced=tuple(item.key.removeprefix(keys.FENCES) for item in views.cache.prefix(keys.FENCES)),
+            fenced=tuple(views.fenced()),
+            gone=frozenset(homes - {node.name for node in situation.nodes}),
             absent=tuple(sorted(node for node in homes if self._context.absent(node))),
             leaving=tuple(node.name for node in situation.nodes if node.leaving),
             busy=tuple(busy),

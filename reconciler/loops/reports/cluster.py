@@ -13,7 +13,6 @@ from reconciler.planning.status.cluster_view import ClusterView, Connection, Kno
 from reconciler.planning.status.fencing import fencing_status
 from reconciler.planning.status.snapshots import Reader
 from reconciler.ports.metrics import Sample
-from reconciler.resources import keys
 
 
 def view_of(node: Node) -> ClusterView:
@@ -45,7 +44,7 @@ def view_of(node: Node) -> ClusterView:
 
 def fencing_of(node: Node) -> dict[str, str]:
     """What there is to say of each node that is being fenced, or is and has not returned."""
-    names = (item.key.removeprefix(keys.FENCES) for item in node.cache.prefix(keys.FENCES))
+    names = node.views.fenced()
     return {name: str(fencing_status(Reader(node.cache), name).get("message")) for name in names}
 
 

@@ -60,10 +60,10 @@ def _last(failover: FailoverRecord | None) -> Iterator[Sample]:
 
 
 def _waiting(views: Views) -> Iterator[Sample]:
-    items = views.cache.prefix(keys.FENCES)
-    records = [found for item in items if (found := views.record(item.key, FenceRecord)) is not None]
+    nodes = views.fenced()
+    records = [found for node in nodes if (found := views.record(keys.fence(node), FenceRecord)) is not None]
     yield Sample(
-        name="vcl_nodes_fenced", help="Nodes that are being fenced, or have not returned.", value=len(items)
+        name="vcl_nodes_fenced", help="Nodes that are being fenced, or have not returned.", value=len(nodes)
     )
     yield Sample(
         name="vcl_vms_waiting_for_proof",

@@ -184,6 +184,12 @@ class Views:
         session = self.record(keys.session(node), Session)
         return session.boot_id if session is not None else ""
 
+    def fenced(self) -> list[str]:
+        """The members that are being fenced, or have not returned. A node that was deleted keeps its fence,
+        since its host may wake up; nobody waits for that."""
+        names = (item.key.removeprefix(keys.FENCES) for item in self.cache.prefix(keys.FENCES))
+        return [name for name in names if self.exists(keys.member(name))]
+
     def binding(self, name: str) -> Binding | None:
         return self.record(keys.binding(name), Binding)
 

@@ -142,13 +142,14 @@ def changes(moves: Sequence[RebalanceMove]) -> bool:
 class Weather:
     """What keeps moves from being begun. `fenced`: nodes that are being fenced; `absent`: nodes with VMs that
     are not heard, or not ready; `leaving`: nodes that are drained; `busy`: VMs that are on their way by
-    migrations of somebody else."""
+    migrations of somebody else; `gone`: nodes that were deleted."""
 
     power_on: bool = True
     fenced: tuple[str, ...] = ()
     absent: tuple[str, ...] = ()
     leaving: tuple[str, ...] = ()
     busy: tuple[str, ...] = ()
+    gone: frozenset[str] = frozenset()
 
 
 def obstacle(weather: Weather) -> str:
@@ -199,6 +200,8 @@ def advance(
     due = [move for move in left if move.turn == turn and move.state is MoveState.WAITING]
     if any(move.state is MoveState.MOVING for move in left):
         return replace(record, message=""), ()
+    if gone := sorted(weather.gone & {move.target for move in left}):
+        return _end(record, RebalancePhase.FAILED, f"node {gone[0]} has left the cluster", now), ()
     if why := obstacle(weather):
         return replace(record, message=f"it waits: {why}"), ()
     for move in due:

@@ -18,7 +18,7 @@ from reconciler.resources.migrations import MigrationRecord
 from reconciler.resources.rebalancing import MoveState, RebalancePhase, RebalanceRecord, RebalanceScope
 from reconciler.resources.records import Claim, Event, load
 from reconciler.sim.guests.wire import Stage
-from reconciler.sim.scenarios.verbs import rebalance_requests
+from reconciler.sim.scenarios.verbs import ask_to_forget, rebalance_requests
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
@@ -180,6 +180,19 @@ def test_while_a_node_is_drained_nothing_begins(site: Site) -> None:
     site.on_node(NodeVerb.UNCORDON, "r1")
     assert site.until_ended().phase is RebalancePhase.SUCCEEDED
     assert len(site.migrations()) == len(begun.moves)
+
+
+@pytest.mark.slow
+def test_a_run_ends_when_a_node_that_it_waits_for_is_deleted(site: Site) -> None:
+    site.on_node(NodeVerb.DRAIN, "r1")
+    site.begin()
+    site.world.node("r3").stop()
+    site.on_node(NodeVerb.UNCORDON, "r1")
+    site.world.run_for(30.0)
+    assert site.record().message == "it waits: node r3 is not ready"
+    ask_to_forget(site.cluster, "r1", "r3")
+    ended = site.until_ended()
+    assert (ended.phase, ended.message) == (RebalancePhase.FAILED, "node r3 has left the cluster")
 
 
 def test_a_vm_that_is_stopped_meanwhile_ends_the_run_and_not_the_others(site: Site) -> None:

@@ -9,6 +9,7 @@ from reconciler.planning.fencing.failover import begun
 from reconciler.planning.fencing.record import Stamp, note
 from reconciler.resources import keys
 from reconciler.resources.fencing import StepName
+from reconciler.resources.membership import Member
 from reconciler.sim.site.desk import Desk
 from reconciler.testing.fence_records import SILENT_R3 as RECORD
 
@@ -32,6 +33,7 @@ async def test_vms_that_wait_and_the_seconds_of_the_last_failover_are_told() -> 
     await desk.start()
     intent = note(RECORD, StepName.INTENT, Stamp(at=RECORD.began, epoch=1, after=3.4, by="r1"))
     waits = replace(intent, missing=("db: waiting", "web: waiting"))
+    await desk.put({keys.member("r3"): Member(address="10.0.0.3")})
     await desk.put({keys.fence("r3"): waits, keys.failover("r3-12"): begun(waits, 41)})
     found = samples(desk)
     assert found["vcl_fencings_total"] == 41
