@@ -26,9 +26,10 @@ from reconciler.sim.guests.guests import Life
 from reconciler.sim.people.archivists import Archivists
 from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
-from reconciler.sim.people.disks import CLUSTER, IMAGE_FILE, DiskPeople, cluster_text
+from reconciler.sim.people.disks import IMAGE_FILE, DiskPeople
 from reconciler.sim.people.keepers import Keepers
 from reconciler.sim.people.operators import Operators
+from reconciler.sim.people.stewards import Stewards
 from reconciler.sim.people.storekeepers import Storekeepers
 from reconciler.sim.people.technicians import Technicians
 from reconciler.sim.people.users import VMS, Users
@@ -37,7 +38,7 @@ from reconciler.sim.scenarios.expect import acting, differing, running, stored
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.leftovers import leftovers
 from reconciler.sim.scenarios.scenario import readable
-from reconciler.sim.scenarios.writing import virtual_machine
+from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, virtual_machine
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME, SiteFencer
@@ -65,6 +66,7 @@ KINDS = {
     "snapshots": "with --fencing: snapshots are taken, and VMs go back to them",
     "restores": "with --fencing: VMs are backed up, and restored",
     "operators": "with --fencing: disks are plugged, guests paused and restarted, all is shut down",
+    "rules": "constraints, priorities, ranks and capacities change, and VMs are rebalanced",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
@@ -96,6 +98,7 @@ class Plan:
     snapshots: bool = False
     restores: bool = False
     operators: bool = False
+    rules: bool = False
     ambushes: bool = False
 
     def __str__(self) -> str:
@@ -167,12 +170,14 @@ class _Run:
         self._caretakers = Caretakers(self._cluster, plan.seed)
         self._operators = Operators(self._cluster, plan.seed)
         self._storekeepers = Storekeepers(self._cluster, self._invariants, plan.seed)
+        self._pool = POOL_NAME if plan.disks else ""
+        self._stewards = Stewards(self._cluster, plan.seed, self._pool)
         self._first_runs: dict[str, tuple[str, str]] = {}
 
     def run(self, agenda: Agenda) -> Outcome:
         world, plan = self._world, self._plan
         self._cluster.found()
-        self._cluster.save(world.names[0], CLUSTER, cluster_text(POOL_NAME if plan.disks else ""))
+        self._cluster.save(world.names[0], CLUSTER, cluster_text(self._pool))
         world.power_on()
         faults = RandomFaults(
             seed=plan.seed, density=plan.density, seconds=plan.seconds, stutter=plan.stutter
@@ -200,6 +205,8 @@ class _Run:
             Archivists(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.operators:
             self._operators.begin(agenda, plan.pace)
+        if plan.rules:
+            self._stewards.begin(agenda, plan.pace)
         if plan.stores:
             self._storekeepers.begin(agenda, plan.pace)
         if self._site is not None:
@@ -271,6 +278,8 @@ class _Run:
         """Why the cluster is not well, or nothing."""
         cluster, epoch = self._cluster, _epoch(self._cluster)
         if work := self._technicians.at_work or self._caretakers.at_work or self._operators.at_work:
+            return work
+        if self._plan.rules and (work := self._stewards.at_work):
             return work
         if acting(cluster) != {epoch.holder: epoch.epoch}:
             return f"masters are {acting(cluster) or 'none'}, the epoch is {epoch.epoch} of {epoch.holder}"

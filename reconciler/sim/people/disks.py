@@ -13,13 +13,12 @@ from reconciler.sim.ceph import SimImage
 from reconciler.sim.people.users import OTHER_NAME, OTHER_POOL, TEMPLATE, VMS
 from reconciler.sim.scenarios.invariants import Ancestry
 from reconciler.sim.scenarios.verbs import ask_to_delete
-from reconciler.sim.scenarios.writing import virtual_machine
+from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, document, virtual_machine
 from reconciler.sim.site.ceph import POOL
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME
 from reconciler.sim.world import Agenda
 
-CLUSTER = "cluster.yaml"
 FILES = "files"
 """A directory that all hosts see."""
 BASE = "base"
@@ -34,13 +33,6 @@ HEIRS = ("k", "l")
 """VMs that name the same image."""
 PAIR = ("m", "n")
 """VMs in one file, which is called as the first."""
-
-
-def cluster_text(pool: str = "", note: str = "") -> bytes:
-    """The Cluster. A short grace: many VMs are to be stopped because their files are missing, and to come
-    back."""
-    default = f", defaultPool: {pool}" if pool else ""
-    return _text("Cluster", "cluster", f"{{deletion: {{graceSeconds: 5}}{default}}}", note)
 
 
 class DiskPeople:
@@ -85,7 +77,7 @@ class DiskPeople:
             ("StoragePool", FILES, directory),
             ("Image", TEMPLATE, f"{{pool: {POOL_NAME}, image: {TEMPLATE}}}"),
         ):
-            cluster.save(first, f"{name}.yaml", _text(kind, name, spec))
+            cluster.save(first, f"{name}.yaml", document(kind, name, spec))
         self._image(first)
 
     def _act(self, act: Callable[[str], None]) -> None:
@@ -109,7 +101,7 @@ class DiskPeople:
 
     def _image(self, node: str) -> None:
         """The template's manifest comes."""
-        text = _text("Image", BASE, f"{{pool: {FILES}, image: {BASE}}}", self._note())
+        text = document("Image", BASE, f"{{pool: {FILES}, image: {BASE}}}", self._note())
         self._save(node, IMAGE_FILE, text)
 
     def _no_image(self, node: str) -> None:
@@ -168,7 +160,3 @@ class DiskPeople:
 
 def _path(vm: str) -> str:
     return f"virtualmachine-{vm}.yaml"
-
-
-def _text(kind: str, name: str, spec: str, note: str = "") -> bytes:
-    return f"# {note}\napiVersion: vcl/v1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {spec}\n".encode()

@@ -9,6 +9,7 @@ from random import Random
 from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
+from reconciler.resources.domains import PauseReason
 from reconciler.resources.images import RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Intent, load
@@ -109,9 +110,11 @@ class Operators:
 
     def _go_on(self) -> None:
         """For ever: the store may be away, or an older one be put back."""
-        cluster = self._cluster
+        cluster, paused = self._cluster, {it.name for it in self._guests() if it.pause is PauseReason.USER}
         for vm in VMS:
-            if load(Intent, stored(cluster, keys.intent(Kind.VIRTUAL_MACHINE, vm)) or b"{}").paused:
+            intent = load(Intent, stored(cluster, keys.intent(Kind.VIRTUAL_MACHINE, vm)) or b"{}")
+            # A restart that is asked for before an older store has taken a guest over counts as done.
+            if intent.paused or (intent.restart and vm in paused):
                 ask_of_vm(cluster, self._on(), Verb.RESUME, vm)
         if any(host.orders.stand for host in cluster.hosts.values()):
             self._start(self._on())

@@ -9,6 +9,7 @@ from reconciler.loops.placement.input import runs
 from reconciler.loops.store.views import Views
 from reconciler.resources import keys
 from reconciler.resources.migrations import ENDED, MigrationRecord
+from reconciler.resources.rebalancing import RebalancePhase, RebalanceRecord
 from reconciler.resources.records import Claim, DiskClaim
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.site.cluster import SimCluster
@@ -37,6 +38,8 @@ def leftovers(cluster: SimCluster, views: Views) -> Iterator[str]:
     for move in views.records(keys.MIGRATIONS, MigrationRecord).values():
         if move.phase not in ENDED:
             yield f"the migration of vm {move.vm} has not ended: {move.message}"
+    if (run := views.record(keys.REBALANCE, RebalanceRecord)) and run.phase is RebalancePhase.RUNNING:
+        yield f"the rebalancing has not ended: {run.message}"
     for image, holder in views.records(keys.DISKS, DiskClaim).items():
         if image not in claims.get(holder.vm, Claim()).disks or holder.operation:
             yield f"{image} is held for {holder.operation or holder.vm}, and no claim has it"

@@ -1,19 +1,21 @@
 """Whether vcl ends or moves a guest for nothing.
 
 It knows the reasons that a random run gives, not all that there are. For an end: the VM is deleted or told to
-stop or, once, to restart; or its node is fenced, drained, shut down, or cut from the store. For a move: a
-person asks for it, or one of its two nodes is drained or brought back. A daemon may act on old news, so a
-reason counts for a while after its end.
+stop or, once, to restart; a manifest has it off, or lets another VM take its place; or its node is fenced,
+drained, shut down, or cut from the store. For a move: a person asks for it, a rebalancing has it, or one of
+its two nodes is drained or brought back. A daemon may act on old news, so a reason counts for a while after
+its end.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import MigrationRecord
+from reconciler.resources.rebalancing import RebalancePhase, RebalanceRecord
 from reconciler.resources.records import Intent, NodeIntent, SpecRecord, load
 from reconciler.resources.transactions import Txn
 from reconciler.sim.guests.guests import Guest, Life
@@ -24,7 +26,8 @@ from reconciler.sim.world.links.storage import Reach
 LATE = 30.0
 """Seconds for which a reason counts after its end."""
 OF_VMS, OF_NODES = keys.intent(Kind.VIRTUAL_MACHINE, ""), keys.intent(Kind.NODE, "")
-SOURCES = (SPECS, OF_VMS, OF_NODES, keys.FENCES)
+NODES, SETTINGS = keys.spec(Kind.NODE, ""), keys.spec(Kind.CLUSTER, "")
+SOURCES = (SPECS, NODES, SETTINGS, OF_VMS, OF_NODES, keys.FENCES, keys.REBALANCE)
 
 
 class RestAudit:
@@ -48,18 +51,33 @@ class RestAudit:
 
     def begin_anew(self) -> None:
         """Take the reasons of the store that is in place."""
-        records = [load(SpecRecord, value).metadata for value in self._read(SPECS).values()]
-        living = {each.uid for each in records if not each.deletion_timestamp}
+        records = self._specs(SPECS)
+        living = {each.metadata.uid for each in records if not each.metadata.deletion_timestamp}
         intents = {key: load(Intent, value) for key, value in self._read(OF_VMS).items()}
         stops = {key for key, intent in intents.items() if intent.run == "Stop"}
         restarts = {key.removeprefix(OF_VMS): it.restart for key, it in intents.items() if it.restart}
         self._to_restart |= {vm for vm, _ in restarts.items() - self._restarts.items()}
         self._restarts = restarts
         drains = {key for key, value in self._read(OF_NODES).items() if _moves_vms(load(NodeIntent, value))}
-        standing = {*stops, *drains, *self._read(keys.FENCES)}
+        standing = {*stops, *drains, *self._read(keys.FENCES), *self._by_rules(records)}
         ended = (self._standing - standing) | (living - self._living)
         self._ended |= dict.fromkeys(ended, self._cluster.world.now)
         self._living, self._standing = living, standing
+
+    def _specs(self, prefix: str) -> list[SpecRecord]:
+        return [load(SpecRecord, value) for value in self._read(prefix).values()]
+
+    def _by_rules(self, vms: Sequence[SpecRecord]) -> Iterator[str]:
+        """The reasons that manifests give, by the keys of the verbs that do the same; and a rebalancing's."""
+        off = any(each.spec.get("power") == "Off" for each in self._specs(SETTINGS))
+        above = max((vm.spec.get("priority", 0) for vm in vms if vm.spec.get("preemption")), default=0)
+        for vm in vms:
+            if off or vm.spec.get("runStrategy") == "Halted" or vm.spec.get("priority", 0) < above:
+                yield OF_VMS + vm.metadata.name
+        yield from (OF_NODES + it.metadata.name for it in self._specs(NODES) if it.spec.get("maintenance"))
+        for run in (load(RebalanceRecord, value) for value in self._read(keys.REBALANCE).values()):
+            if run.phase is RebalancePhase.RUNNING:
+                yield from (keys.REBALANCE + move.vm for move in run.moves)
 
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
@@ -70,7 +88,8 @@ class RestAudit:
             if put.key.startswith(keys.MIGRATIONS) and put.key not in self._moves:
                 self._moves.add(put.key)
                 move = load(MigrationRecord, put.value)
-                if by_master and not self._any(OF_NODES + move.source, OF_NODES + move.target):
+                reasons = OF_NODES + move.source, OF_NODES + move.target, keys.REBALANCE + move.vm
+                if by_master and not self._any(*reasons):
                     self.broken.append(f"vm {move.vm} is moved from {move.source} for nothing")
 
     def look(self, hosts: Mapping[str, Sequence[Guest]]) -> None:

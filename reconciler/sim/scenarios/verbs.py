@@ -215,18 +215,22 @@ def rebalance_requests(loops: Loops) -> RebalanceRequests:
     return RebalanceRequests(loops.views, loops.writer, ports.clock, ports.ids, plans, loops.events.record)
 
 
-def _rebalance(cluster: SimCluster, words: Words) -> None:
-    on, *rest = words
+def ask_to_rebalance(cluster: SimCluster, on: str, scope: RebalanceScope | None) -> None:
+    """`vcl cluster rebalance` on a host, without a scope `--cancel`; nothing when no daemon runs there."""
     loops = cluster.loops(on)
     if loops is None:
         return
     requests = rebalance_requests(loops)
-    if rest == ["cancel"]:
+    if scope is None:
         _call(cluster, on, "vcl cluster rebalance --cancel", requests.cancel)
         return
-    scope = RebalanceScope(rest[0]) if rest else RebalanceScope.FULL
     repair = " --repair" * (scope is RebalanceScope.REPAIR)
     _call(cluster, on, f"vcl cluster rebalance{repair}", partial(requests.begin, scope))
+
+
+def _rebalance(cluster: SimCluster, words: Words) -> None:
+    on, word, *_ = (*words, RebalanceScope.FULL)
+    ask_to_rebalance(cluster, on, None if word == "cancel" else RebalanceScope(word))
 
 
 def _breaks(cluster: SimCluster, words: Words) -> None:

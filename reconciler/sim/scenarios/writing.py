@@ -10,6 +10,7 @@ from types import MappingProxyType
 
 from reconciler.sim.world import BadScript
 
+CLUSTER = "cluster.yaml"
 FIELDS = ("runStrategy", "priority", "deletionPolicy")
 DISK = ("called", "pool", "image", "replaces", "source", "backup")
 """Of a VM's only disk, which it has when `disk` gives its size; `called`: its name; `pool`: empty for the
@@ -28,6 +29,18 @@ def virtual_machine(name: str, *, note: str = "", **fields: str) -> bytes:
     return _vm(
         [name, *(f"{key}={value}" for key, value in fields.items()), *([f"note={note}"] * bool(note))]
     ).encode()
+
+
+def document(kind: str, name: str, spec: str, note: str = "") -> bytes:
+    """An object of any kind."""
+    return f"# {note}\napiVersion: vcl/v1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {spec}\n".encode()
+
+
+def cluster_text(pool: str = "", note: str = "", more: str = "") -> bytes:
+    """The Cluster, with `more` fields. A short grace: many VMs are to be stopped because their files are
+    missing, and to come back."""
+    fields = ("deletion: {graceSeconds: 5}", pool and f"defaultPool: {pool}", more)
+    return document("Cluster", "cluster", f"{{{', '.join(filter(None, fields))}}}", note)
 
 
 def _options(words: Sequence[str], allowed: Sequence[str]) -> Mapping[str, str]:

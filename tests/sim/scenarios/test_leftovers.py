@@ -9,12 +9,14 @@ import pytest
 
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
+from reconciler.resources.rebalancing import RebalanceScope
 from reconciler.resources.records import DiskClaim, dump
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import ALL, Faults
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.leftovers import leftovers
-from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_migrate
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_migrate, ask_to_rebalance
+from reconciler.sim.scenarios.writing import document
 from reconciler.sim.world import World
 from tests.sim.site.site import Site
 
@@ -52,6 +54,16 @@ def test_a_migration_that_is_open(site: Site) -> None:
     of_claim, of_record = left(site)
     assert of_claim == "vm web is still being migrated, or given a disk"
     assert of_record.startswith("the migration of vm web has not ended")
+
+
+def test_a_rebalancing_that_goes_on(site: Site) -> None:
+    spec = f"{{type: NodeAntiAffinity, vms: {{names: [web]}}, nodes: {{names: [{site.owner()}]}}}}"
+    site.cluster.save("r1", "away.yaml", document("PlacementConstraint", "away", spec))
+    site.world.run_for(3.0)
+    ask_to_rebalance(site.cluster, "r1", RebalanceScope.REPAIR)
+    site.world.run_for(0.5)
+    assert left(site)[-1].startswith("the rebalancing has not ended")
+    site.world.run_until(lambda: not left(site), 60.0, "nothing is left")
 
 
 @pytest.mark.parametrize("verb", [Verb.RESTART, Verb.RESET])

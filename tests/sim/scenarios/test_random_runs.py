@@ -118,6 +118,11 @@ def test_disks_are_plugged_and_the_cluster_is_shut_down_among_faults() -> None:
     assert soak(plan, parse).writes > 0
 
 
+def test_rules_for_placement_change_among_faults() -> None:
+    plan = Plan(seed=1, seconds=60.0, density=0.1, pace=1.0, fencing=True, drains=True, rules=True)
+    assert soak(plan, parse).writes > 0
+
+
 def test_hosts_that_swap_on_lines_that_jitter_are_not_fenced_and_keep_their_guests() -> None:
     assert soak(Plan(seed=1, seconds=120.0, stutter=True, fencing=True), parse).writes > 1000
 

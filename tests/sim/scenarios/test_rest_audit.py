@@ -12,11 +12,19 @@ from reconciler.loops.store import views
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.guests.view import VmView
 from reconciler.planning.power.node_intents import NodeVerb
+from reconciler.resources.rebalancing import RebalanceScope
 from reconciler.resources.records import NodeIntent
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.rest_audit import LATE
-from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm, ask_to_migrate, ask_to_shut_down
+from reconciler.sim.scenarios.verbs import (
+    ask_of_node,
+    ask_of_vm,
+    ask_to_migrate,
+    ask_to_rebalance,
+    ask_to_shut_down,
+)
+from reconciler.sim.scenarios.writing import cluster_text, document
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, vm
 
@@ -50,8 +58,10 @@ def moves(people: People, source: str) -> None:
         lambda people: ask_of_vm(people.cluster, "r1", Verb.RESTART, "web"),
         lambda people: ask_to_shut_down(people.cluster, "r1", ShutdownRequest()),
         lambda people: ask_to_shut_down(people.cluster, people.home("web"), ShutdownRequest(local=True)),
+        lambda people: people.save("web", vm("web", ROOT, runStrategy="Halted")),
+        lambda people: people.save("cluster", cluster_text(more='power: "Off"').decode()),
     ],
-    ids=["rm", "vcl stop", "virsh destroy", "vcl restart", "vcl cluster shutdown", "vcl node shutdown"],
+    ids=["rm", "stop", "virsh destroy", "restart", "cluster shutdown", "node shutdown", "Halted", "Off"],
 )
 def test_a_person_may_end_a_guest(people: People, end) -> None:
     end(people)
@@ -73,6 +83,21 @@ def test_a_person_may_move_a_guest(people: People) -> None:
 def test_a_drain_may_move_a_guest(people: People) -> None:
     source = people.home("web")
     ask_of_node(people.cluster, "r1", NodeVerb.DRAIN, source)
+    moves(people, source)
+
+
+def test_so_may_a_maintenance_in_the_manifest(people: People) -> None:
+    source = people.home("web")
+    people.save("node", document("Node", source, "{maintenance: true}").decode())
+    moves(people, source)
+
+
+def test_so_may_a_rebalancing_and_a_constraint_alone_does_not(people: People) -> None:
+    source = people.home("web")
+    spec = f"{{type: NodeAntiAffinity, vms: {{names: [web]}}, nodes: {{names: [{source}]}}}}"
+    people.save("away", document("PlacementConstraint", "away", spec).decode(), wait=LATE)
+    assert people.home("web") == source
+    ask_to_rebalance(people.cluster, "r1", RebalanceScope.REPAIR)
     moves(people, source)
 
 
