@@ -1,33 +1,31 @@
 """One host's part in live migrations: it looks, lets guests in, makes the call once, and says what it sees.
 
-What is to be done follows from the record (planning/migration/sides.py). Invariants (SAFETY rules 5, 7 and
+What is to be done follows from the record (planning/migration/sides.py). Invariants (SAFETY rules 5 and
 17): everything said is committed against the very record that it was seen under; the call comes after its
-`called`; a copy is ended only on the word of the record as the store has it now; absence counts when nothing
-of the copy can write any more; nobody is let in once the source is done. The agent leaves both copies alone
-meanwhile, so a guest that this node had paused for want of contact is resumed here, before any call is made.
+`called`; a copy is ended only on the word of the record as the store has it now; nobody is let in once the
+source is done. The agent leaves both copies alone meanwhile, so a guest that this node had paused for want of
+contact is resumed here, before any call is made.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.access.guest_keys import GuestKeys
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.workqueue import WorkQueue
+from reconciler.loops.migration.copies import Copies, Here, OpenImages, Sight
 from reconciler.loops.migration.resuming import GuestClocks, still_ours
 from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
-from reconciler.planning.guests.lifecycle import is_of_run, migrates_here
-from reconciler.planning.migration.resolving import NEVER_RAN
+from reconciler.planning.guests.lifecycle import migrates_here
 from reconciler.planning.migration.sides import (
     BRIEFLY,
-    NOT_HERE,
     Duty,
-    counts_as,
     displaced,
     downtime,
     duty,
@@ -36,10 +34,8 @@ from reconciler.planning.migration.sides import (
     spared,
 )
 from reconciler.planning.migration.steps import longest
-from reconciler.ports.controller import Controller
 from reconciler.ports.migrator import Guest, HandOver, Migrator
 from reconciler.resources import keys
-from reconciler.resources.domains import Gone, Observed
 from reconciler.resources.errors import (
     ConflictError,
     ControllerUnavailable,
@@ -52,18 +48,16 @@ from reconciler.resources.errors import (
     StoreError,
     VclError,
 )
-from reconciler.resources.images import RbdIdentity
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import (
     ENDED,
     CallResult,
-    Look,
     MigrationPhase,
     MigrationRecord,
     MigrationSide,
     Progress,
 )
-from reconciler.resources.records import Claim, EventType, Session, dump, load
+from reconciler.resources.records import EventType, dump, load
 
 log = logging.getLogger(__name__)
 
@@ -76,35 +70,18 @@ GRACE = 60.0
 """Seconds that a call may take beyond what the master allows: it has the job ended before."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _Here:
-    """One migration as this host sees it now. `revision`: of the record; `told`: of what it said itself."""
-
-    record: MigrationRecord
-    revision: int
-    said: MigrationSide | None
-    told: int
-    claim: Claim
-    guest: Guest
-    controller: Controller
-    migrator: Migrator
-
-
 @dataclass(slots=True)
 class _Kept:
     """What this run of the daemon remembers of one; nothing of it is needed for safety after a crash."""
 
     offer: str = ""
     door: str | None = None
-    opened: _Here | None = None
+    opened: Here | None = None
     call: asyncio.Task[None] | None = None
     called: bool = False
     result: CallResult = CallResult.NONE
     obstacle: str = ""
-    open: str = ""
-    """The incarnation of the copy here that was seen with all its images open."""
-    told: str = ""
-    """The same, once the clients that have them are in what this host says."""
+    images: OpenImages = field(default_factory=OpenImages)
 
 
 def _patience(record: MigrationRecord) -> float:
@@ -120,7 +97,7 @@ class MigrationHost:
     ) -> None:
         self._context = context
         self._disks = disks
-        self._clients = clients
+        self._copies = Copies(context, clients)
         self._keys = guest_keys
         self._clocks = GuestClocks(context)
         self._queue = WorkQueue(context.clock)
@@ -224,7 +201,7 @@ class MigrationHost:
         await self._say(here, busy, progress)
         return SETTLING if record.phase is MigrationPhase.RESOLVING else LOOK
 
-    def _here(self, name: str, record: MigrationRecord) -> _Here | None:
+    def _here(self, name: str, record: MigrationRecord) -> Here | None:
         """None while the claim is not of this migration, or this node has nobody who can do it."""
         views, cache, node = self._context.views, self._context.views.cache, self._context.node
         claim = views.claim(record.vm)
@@ -240,7 +217,7 @@ class MigrationHost:
         said = views.record(side, MigrationSide)
         said = said if said is not None and said.id == name else None
         offer = said.offer if said is not None else ""
-        return _Here(
+        return Here(
             record=record,
             revision=cache.revision_of(keys.migration(name)),
             said=said,
@@ -254,7 +231,7 @@ class MigrationHost:
     def _memory(self, name: str) -> _Kept:
         return self._kept.setdefault(name, _Kept())
 
-    async def _busy(self, here: _Here) -> tuple[bool, Progress | None]:
+    async def _busy(self, here: Here) -> tuple[bool, Progress | None]:
         """Whether the call has not returned, or the hypervisor has a job; and how far it is."""
         begun = here.record.phase not in (MigrationPhase.PENDING, MigrationPhase.OPEN)
         if self._context.node != here.record.source or not begun:
@@ -263,18 +240,13 @@ class MigrationHost:
         calling = self._memory(here.record.id).call is not None
         return calling or progress is not None, progress
 
-    async def _observe(self, here: _Here) -> Observed | Gone:
-        """What has the guest's name here; it need not be the guest."""
-        guest, timeout = here.guest, self._context.deadlines.observe
-        return await here.controller.lifecycle.observe(guest.name, uid=guest.uid, timeout=timeout)
-
-    async def _let_go_on(self, here: _Here) -> None:
+    async def _let_go_on(self, here: Here) -> None:
         """Contact is back: end this node's own pause, once the store itself shows that the claim stands."""
         context, guest = self._context, here.guest
         if context.views.intent(guest.name).paused or context.shut_down(guest.name):
             return
         try:
-            seen = await self._observe(here)
+            seen = await self._copies.observe(here)
         except ControllerUnavailable:
             return  # what is here is told all the same, as unknown
         if not goes_on(here.record, context.node, seen):
@@ -288,7 +260,7 @@ class MigrationHost:
         context.event(EventType.NORMAL, Kind.VIRTUAL_MACHINE, guest.name, "Resumed", words)
         self._clocks.set(guest.name, here.claim.controller)
 
-    async def _destroy(self, here: _Here) -> None:
+    async def _destroy(self, here: Here) -> None:
         """After the store itself has said so, last of all: an order of a migration that has ended is none
         (rule 9)."""
         guest, lifecycle, deadlines = here.guest, here.controller.lifecycle, self._context.deadlines
@@ -311,7 +283,7 @@ class MigrationHost:
 
     # -- the call --------------------------------------------------------------------------------------
 
-    async def _call(self, here: _Here, said: MigrationSide) -> None:
+    async def _call(self, here: Here, said: MigrationSide) -> None:
         """First say that it is made, then make it; whoever dies in between has it resolved as if it was."""
         other = self._context.views.record(keys.migrating(here.record.id, here.record.target), MigrationSide)
         if other is None or other.id != here.record.id or not other.door:
@@ -324,7 +296,7 @@ class MigrationHost:
         kept.called = True
         kept.call = asyncio.create_task(self._hand_over(here, order, kept), name=f"migrate {here.guest.name}")
 
-    async def _hand_over(self, here: _Here, order: HandOver, kept: _Kept) -> None:
+    async def _hand_over(self, here: Here, order: HandOver, kept: _Kept) -> None:
         try:
             await here.migrator.hand_over(order, timeout=_patience(here.record))
             kept.result = CallResult.SUCCEEDED
@@ -344,10 +316,10 @@ class MigrationHost:
 
     # -- what it says ----------------------------------------------------------------------------------
 
-    async def _say(self, here: _Here, busy: bool, progress: Progress | None) -> None:
+    async def _say(self, here: Here, busy: bool, progress: Progress | None) -> None:
         record, node, kept = here.record, self._context.node, self._memory(here.record.id)
         running = record.phase is MigrationPhase.RUNNING
-        if node == record.target and running and kept.told and not record.abort:
+        if node == record.target and running and kept.images.told and not record.abort:
             return  # there is no more to tell until the call is over; then it is to be looked at once
         ready = False
         try:
@@ -360,11 +332,11 @@ class MigrationHost:
             if record.phase is MigrationPhase.RESOLVING:
                 raise  # as long as somebody may still be let in, absence says nothing
             log.info("migration %s: %s; trying again", record.id, error)
-        look, clients, other, exit, doubt = Look.UNKNOWN, self._known(here), False, "", ""
+        sight, doubt = Sight(clients=self._copies.known(here)), ""
         try:
             # The source is asked for nothing but whether its call is over: the guest stands still when it is.
             if node == record.target or not running:
-                look, clients, other, exit = await self._look(here, clients)
+                sight = await self._copies.look(here, sight.clients, kept.images)
         except (ControllerUnavailable, DiskError, NotFound) as error:
             log.info("vm %s: what is here of it is not known: %s", here.guest.name, error)
             doubt = str(error) if record.phase is MigrationPhase.RESOLVING else ""
@@ -375,48 +347,34 @@ class MigrationHost:
             boot_id=self._context.boot_id,
             machine=self._context.machine_id,
             phase=record.phase,
-            look=look,
+            look=sight.look,
             ready=ready,
             called=kept.called,
             busy=busy,
-            clients=clients,
+            clients=sight.clients,
             progress=progress,
             offer=kept.offer,
             door=kept.door or "",
             obstacle=kept.obstacle,
             doubt=doubt,
-            displaced=other,
-            exit=exit,
+            displaced=sight.displaced,
+            exit=sight.exit,
         )
         new = saying(record, here.said, now, kept.result)
         if new != here.said or of_older_store(self._context.views, keys.migrating(record.id, node)):
             await self._commit(here, new)
-        kept.told = kept.open
+        kept.images.told = kept.images.open
 
-    async def _offer(self, here: _Here, kept: _Kept) -> None:
+    async def _offer(self, here: Here, kept: _Kept) -> None:
         if kept.offer or kept.obstacle:
             return
         try:
-            await self._refuse_unlike_its_claim(here)
+            await self._copies.refuse_unlike_its_claim(here)
             kept.offer = await here.migrator.offer(here.guest, timeout=self._context.deadlines.act)
         except MigrationRefused as error:
             kept.obstacle = str(error)
 
-    async def _refuse_unlike_its_claim(self, here: _Here) -> None:
-        """The target goes by the claim's images, and an older store may have others than the guest: it would
-        wait for one that is never opened, or miss the client of one. Raises MigrationRefused."""
-        seen, name = await self._observe(here), here.guest.name
-        if isinstance(seen, Gone) or seen.uid != here.guest.uid:
-            return  # its look tells
-        if not is_of_run(here.claim, seen):
-            raise MigrationRefused("its record is of an earlier run", cure="ask again")
-        try:
-            await self._clients.opened(here.claim.disks)
-        except ControllerUnavailable as error:
-            cure = f"if it has that disk no more, `vcl restart {name}` mends the record"
-            raise MigrationRefused(f"it is not as its record says: {error.message}", cure=cure) from error
-
-    async def _door(self, here: _Here, kept: _Kept) -> bool:
+    async def _door(self, here: Here, kept: _Kept) -> bool:
         """Open it, or shut it, as the record says; whether it is open."""
         record, timeout = here.record, self._context.deadlines.act
         wanted = record.phase in (MigrationPhase.OPEN, MigrationPhase.RUNNING) and not record.abort
@@ -439,55 +397,7 @@ class MigrationHost:
                 return False
         return True
 
-    def _known(self, here: _Here) -> tuple[str, ...]:
-        """The clients that the guest is known to have had on this host."""
-        if self._context.node == here.record.source:
-            return here.claim.clients
-        return here.said.clients if here.said is not None else ()
-
-    async def _look(self, here: _Here, known: tuple[str, ...]) -> tuple[Look, tuple[str, ...], bool, str]:
-        """What is here, what of it may write, whether another domain is in its place, and how it has ended.
-        Raises ControllerUnavailable, DiskError, NotFound."""
-        said = await here.migrator.look(here.guest, timeout=self._context.deadlines.observe)
-        seen = await self._observe(here)
-        look = counts_as(here.record, self._context.node, said, seen)
-        if look in NOT_HERE:
-            # With every proof: also what its process had sent can arrive no more (rule 7).
-            if left := await self._clients.lingering(replace(here.claim, clients=known)):
-                await self._clients.cut_off(left)
-                look = Look.UNKNOWN
-        elif look is not Look.UNKNOWN and self._context.node == here.record.target:
-            assert isinstance(seen, Observed)
-            if look in NEVER_RAN or not here.record.outdated:  # else the claim's images may be long gone
-                known = await self._arrived(here, look, seen, known)
-        return (
-            look,
-            known,
-            displaced(here.record, said, seen),
-            str(seen.exit) if isinstance(seen, Gone) else "",
-        )
-
-    async def _arrived(
-        self, here: _Here, look: Look, seen: Observed, known: tuple[str, ...]
-    ) -> tuple[str, ...]:
-        """The clients of the copy that comes, or has come. A whole one has its images open."""
-        kept = self._memory(here.record.id)
-        if seen.incarnation and seen.incarnation == kept.told:
-            return tuple(sorted({*known, *seen.clients}))  # the guest may be waiting: Ceph is not asked again
-        session = self._context.views.record(keys.session(self._context.node), Session)
-        addresses = session.addresses if session is not None else ()
-        images = [disk for disk in here.claim.disks if RbdIdentity.parse(disk) is not None]
-        found = await self._clients.arrived(images, addresses, here.claim.clients)
-        whole = all(found.values())
-        kept.open = seen.incarnation if whole else ""
-        source = self._context.views.record(keys.migrating(here.record.id, here.record.source), MigrationSide)
-        if look is Look.READY and not whole and (source is None or source.called):  # else it is only ended
-            raise ControllerUnavailable(
-                f"{here.guest.name} has not opened all its images, as far as Ceph says"
-            )
-        return tuple(sorted({*known, *seen.clients, *(c for clients in found.values() for c in clients)}))
-
-    async def _commit(self, here: _Here, side: MigrationSide) -> None:
+    async def _commit(self, here: Here, side: MigrationSide) -> None:
         key = keys.migrating(here.record.id, self._context.node)
         result = await self._context.writer.commit(
             compares={keys.migration(here.record.id): here.revision, key: here.told},
