@@ -34,7 +34,7 @@ from reconciler.sim.people.storekeepers import Storekeepers
 from reconciler.sim.people.technicians import Technicians
 from reconciler.sim.people.users import VMS, Users
 from reconciler.sim.scenarios.ambushes import Ambushes
-from reconciler.sim.scenarios.expect import acting, differing, running, stored
+from reconciler.sim.scenarios.expect import acting, differing, running, stored, wanted
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.leftovers import leftovers
 from reconciler.sim.scenarios.scenario import readable
@@ -318,10 +318,8 @@ class _Run:
         return next(leftovers(self._cluster, views), "")
 
     def _not_running(self) -> str:
-        cluster = self._cluster
-        records = ((vm, stored(cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm))) for vm in VMS)
-        wanted = (vm for vm, it in records if it and not load(SpecRecord, it).metadata.deletion_timestamp)
-        return next((f"vm {vm} has not failed over" for vm in wanted if not running(cluster, vm)), "")
+        missed = (vm for vm in VMS if not running(self._cluster, vm) and wanted(self._cluster, vm))
+        return next((f"vm {vm} has not failed over" for vm in missed), "")
 
     def _best(self) -> str:
         loops = self._cluster.loops(_epoch(self._cluster).holder)

@@ -24,11 +24,10 @@ from reconciler.loops.placement.input import (
     read_constraints,
     read_nodes,
     read_vm,
-    runs,
 )
 from reconciler.loops.placement.writes import placed_status
 from reconciler.loops.store.writer import conflicts
-from reconciler.planning.placement.desired import Wish
+from reconciler.planning.placement.desired import Wish, runs
 from reconciler.planning.placement.eviction import Evictions, Guest, Held, Move, Way
 from reconciler.planning.placement.master import (
     Bind,

@@ -11,12 +11,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm, runs
+from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer, conflicts
 from reconciler.planning.migration.steps import Wanted, request_migration
 from reconciler.planning.migration.turns import choose_target, migration_name
-from reconciler.planning.placement.desired import Wish
+from reconciler.planning.placement.desired import Wish, runs
 from reconciler.planning.placement.master import VmRecords, demanded, left_behind
 from reconciler.ports.clock import Clock, Ids
 from reconciler.resources import keys

@@ -13,7 +13,7 @@ from reconciler.loops.store.views import Views
 from reconciler.planning.disks.preparing import pool_of
 from reconciler.planning.migration.turns import SCHEMA, TOO_OLD
 from reconciler.planning.placement.capacity import node_view
-from reconciler.planning.placement.desired import desired, purges
+from reconciler.planning.placement.desired import desired, purges, runs
 from reconciler.planning.placement.eviction import Tries
 from reconciler.planning.placement.failures import in_words
 from reconciler.planning.placement.master import GOES_DOWN, SHUT_DOWN_ALONE, VmRecords
@@ -25,7 +25,7 @@ from reconciler.resources.errors import InvalidInput
 from reconciler.resources.infrastructure import NodeSpec
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord, MigrationSide
-from reconciler.resources.records import Claim, ClaimPhase, SchemaRecord, Session, SpecRecord, VolumeRecord
+from reconciler.resources.records import Claim, SchemaRecord, Session, SpecRecord, VolumeRecord
 from reconciler.resources.status import NodeMasterStatus, NodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
@@ -108,11 +108,6 @@ def records_of(
         tries=_tries(views, last, claim),
         migration=last if last is not None and last.phase not in ENDED else None,
     )
-
-
-def runs(claim: Claim | None) -> bool:
-    """Whether its start has come to an end on some node, by the record."""
-    return claim is not None and bool(claim.node) and claim.phase is ClaimPhase.RUNNING
 
 
 def _started(views: Views, name: str, claim: Claim | None) -> VirtualMachineSpec | None:

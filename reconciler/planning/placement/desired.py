@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from reconciler.resources.domains import ExitReason
-from reconciler.resources.records import Claim, Intent, SpecRecord
+from reconciler.resources.records import Claim, ClaimPhase, Intent, SpecRecord
 from reconciler.resources.virtualmachine import DeletionPolicy, RunStrategy, VirtualMachineSpec
 
 
@@ -95,6 +95,11 @@ def _by_strategy(name: str, strategy: RunStrategy, intent: Intent, claim: Claim 
 def purges(record: SpecRecord, vm: VirtualMachineSpec) -> bool:
     """Whether the deletion of this VM takes its images along."""
     return record.purge or vm.deletion_policy is DeletionPolicy.DELETE
+
+
+def runs(claim: Claim | None) -> bool:
+    """Whether its start has come to an end on some node, by the record."""
+    return claim is not None and bool(claim.node) and claim.phase is ClaimPhase.RUNNING
 
 
 def consumes(claim: Claim | None, wish: Wish) -> bool:

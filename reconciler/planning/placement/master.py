@@ -11,13 +11,13 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from reconciler.planning.packing.plans import unfit
-from reconciler.planning.placement.desired import Desired, Wish, consumes
+from reconciler.planning.placement.desired import Desired, Wish, consumes, runs
 from reconciler.planning.placement.eviction import Evictions, Guest, Tries, plan_evictions
 from reconciler.planning.placement.needs import outdated
 from reconciler.planning.placement.placing import FailedOn, NamedConstraint, NodeView, VmDemand, place
 from reconciler.resources.devices import HELD
 from reconciler.resources.migrations import MigrationRecord
-from reconciler.resources.records import Binding, Claim, ClaimPhase, Needs, ObjectMeta
+from reconciler.resources.records import Binding, Claim, Needs, ObjectMeta
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
 
@@ -262,8 +262,7 @@ STARTING = "it is being started, and leaves after that"
 
 def _starts(records: VmRecords) -> bool:
     """Whether its start is under way where it is to run, and has not failed."""
-    begun = records.claim is not None and _owned(records) and records.claim.phase is not ClaimPhase.RUNNING
-    return begun and not (records.failing or moving(records))
+    return _owned(records) and not (runs(records.claim) or records.failing or moving(records))
 
 
 def moving(records: VmRecords) -> bool:

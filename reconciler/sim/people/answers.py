@@ -15,7 +15,7 @@ from reconciler.resources.records import Claim, Event, SpecRecord, load
 from reconciler.resources.status import MasterStatus, VmNodeStatus
 from reconciler.sim.guests.guests import Arrival, Life
 from reconciler.sim.people import by_hand
-from reconciler.sim.scenarios.expect import running, stored
+from reconciler.sim.scenarios.expect import running, stored, wanted
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_unlock
 from reconciler.sim.site.cluster import SimCluster
 
@@ -55,7 +55,7 @@ class Answers:
         if status is None or now < self._answered.get((vm, status.message), 0.0):
             return
         self._answered[vm, status.message] = now + PATIENT
-        if NEW.search(status.failures.message) and self._is_there(vm):
+        if NEW.search(status.failures.message) and wanted(self._cluster, vm):
             self._save(vm, self._disk(status.failures.message))
         elif gone := GONE.search(status.failures.message):
             self._bring_back(gone[1])
@@ -124,11 +124,6 @@ class Answers:
         said += [load(MasterStatus, it.value).message for it in listed(keys.master_status(kind, "")).items]
         return said
 
-    def _is_there(self, vm: str) -> bool:
-        """Of a VM that they have removed they want nothing."""
-        value = stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm))
-        return value is not None and not load(SpecRecord, value).metadata.deletion_timestamp
-
     def _shares_an_image(self, vm: str) -> bool:
         """Whether they have written an image's name into this manifest that is in another, or that vcl has
         chosen for another VM."""
@@ -148,13 +143,13 @@ class Answers:
             for each in records
         }
         mine = images.pop(vm, set())
-        return self._is_there(vm) and any(mine & theirs for theirs in (chosen, *images.values()))
+        return wanted(self._cluster, vm) and any(mine & theirs for theirs in (chosen, *images.values()))
 
     def _outlives(self, vm: str) -> bool:
         """Whether an earlier VM runs under the name of one that they have removed: vcl never ends that, and
         has nothing to start for which it would ask them to."""
         value = stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm))
-        if value is None or self._is_there(vm):
+        if value is None or wanted(self._cluster, vm):
             return False
         guests = (guest for host in running(self._cluster, vm) for guest in self._cluster.guests(host))
         uids = {guest.uid for guest in guests if guest.name == vm and guest.life is Life.ALIVE}

@@ -16,7 +16,7 @@ from reconciler.planning.membership.liveness import judge
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Epoch, SchemaRecord, load
+from reconciler.resources.records import Epoch, SchemaRecord, SpecRecord, load
 from reconciler.resources.status import MasterStatus, VmNodeStatus
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.scenarios.writing import manifest
@@ -106,6 +106,12 @@ def differing(cluster: SimCluster, names: Words = ()) -> dict[str, list[str]]:
             if not keeps_conflict(path) and files.get(path) != store.get(path):
                 found.setdefault(path, []).append(name)
     return found
+
+
+def wanted(cluster: SimCluster, vm: str) -> bool:
+    """Whether the store has that VM, and it is not deleted."""
+    value = stored(cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm))
+    return value is not None and not load(SpecRecord, value).metadata.deletion_timestamp
 
 
 def running(cluster: SimCluster, vm: str) -> list[str]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from reconciler.loops.mastership.mastership import absence
-from reconciler.loops.placement.input import runs
 from reconciler.loops.store.views import Views
+from reconciler.planning.placement.desired import runs
 from reconciler.resources import keys
 from reconciler.resources.migrations import ENDED, MigrationRecord
 from reconciler.resources.rebalancing import RebalancePhase, RebalanceRecord
