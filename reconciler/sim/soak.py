@@ -279,8 +279,6 @@ class _Run:
         cluster, epoch = self._cluster, _epoch(self._cluster)
         if work := self._technicians.at_work or self._caretakers.at_work or self._operators.at_work:
             return work
-        if self._plan.rules and (work := self._stewards.at_work):
-            return work
         if acting(cluster) != {epoch.holder: epoch.epoch}:
             return f"masters are {acting(cluster) or 'none'}, the epoch is {epoch.epoch} of {epoch.holder}"
         for name in sorted(cluster.hosts):
@@ -291,7 +289,7 @@ class _Run:
         found = {path: names for path, names in differing(cluster).items() if path != IMAGE_FILE}
         if found:
             return "; ".join(f"{path} differs on {' '.join(names)}" for path, names in found.items())
-        return self._vm_trouble(epoch.holder)
+        return self._vm_trouble(epoch.holder) or self._stewards.at_work
 
     def _vm_trouble(self, master: str) -> str:
         loops = self._cluster.loops(master)

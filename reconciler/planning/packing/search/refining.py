@@ -26,6 +26,9 @@ PATIENCE = 80_000
 """Looks after which no more is hoped for, when none of them led to fewer moves."""
 PATIENCE_EACH = 1_000
 """For each that may be moved no more than so many: with few of them there is little to try."""
+PATIENCE_PAIR = 100
+"""Looks for each pair of units after which no further place is hoped for: a small cluster is soon gone
+through, and the master plans anew at every change while a VM waits."""
 TURN = 20
 """What a turn costs in looks, besides those at nodes."""
 
@@ -133,14 +136,15 @@ class _Shuffle:
         return [self._units[unit] for unit in sorted(self._pool | self._hopeless)]
 
     def place(self) -> None:
-        """Until all have a place, or the budget is used up; what did not lead to more places is undone."""
+        """Until all have a place, or no more is hoped for; what did not lead to more places is undone."""
         state, least = self._state, self._least()
         mark, best = state.mark(), sorted(self._pool)
-        while self._looks > 0 and self._count(self._pool) > least:
+        patience, found = PATIENCE_PAIR * len(self._units) ** 2, self._looks
+        while self._looks > max(0, found - patience) and self._count(self._pool) > least:
             before, some = self._count(self._pool), sorted(self._pool)
             self._place_turn(some[self._draw(len(some))])
             if self._count(self._pool) < before and self._count(self._pool) < self._count(best):
-                mark, best = state.mark(), sorted(self._pool)
+                mark, best, found = state.mark(), sorted(self._pool), self._looks
         state.undo(mark)
         self._pool = set(best)
 
