@@ -160,7 +160,7 @@ def _drain(reader: Reader, name: str, asked: str, message: str) -> dict[str, Any
     id of the one in force, of which the master may not know yet."""
     record = reader.record(keys.master_status(Kind.NODE, name), NodeMasterStatus)
     if asked and (record is None or record.drain != asked):
-        return {"drain": {"id": asked, "phase": "Pending", "waiting": [], "away": []}}
+        return {"drain": {"id": asked, "phase": "Pending", "inForce": True, "waiting": [], "away": []}}
     if record is None:
         return {}
     ended = "Cancelled" if record.cancelled else "Drained"
@@ -171,6 +171,7 @@ def _drain(reader: Reader, name: str, asked: str, message: str) -> dict[str, Any
         "phase": phase,
         "started": record.started,
         "finished": record.finished or None,
+        "inForce": bool(asked),
     }
     found: dict[str, Any] = {"drain": {**shown, "waiting": waiting, "away": list(record.away)}}
     if not message and waiting and not record.finished:

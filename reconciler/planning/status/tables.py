@@ -186,8 +186,8 @@ def node_word(status: Object) -> str:
     standing = (status.get("liveness") or {}).get("standing")
     words = [standing if standing and standing != Standing.READY else _ready_word(status)]
     words += [str(status["fencing"].get("phase"))] if status.get("fencing") else []
-    drain = (status.get("drain") or {}).get("phase")
-    words += [str(drain)] if drain and drain != "Cancelled" and status.get("unschedulable") else []
+    drain = status.get("drain") or {}  # after one that is over, VMs may have come
+    words += [str(drain["phase"])] if drain.get("inForce") and drain["phase"] != "Cancelled" else []
     words += ["SchedulingDisabled"] if status.get("unschedulable") else []
     return ",".join(words)
 

@@ -13,6 +13,7 @@ from reconciler.planning.guests.intents import Verb
 from reconciler.planning.migration.turns import under_way
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.planning.status.merge import merged_object
+from reconciler.planning.status.tables import node_word
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord
@@ -125,6 +126,17 @@ def test_a_drained_node_is_emptied_and_each_vm_runs_again_elsewhere(site: Site) 
         lambda: {name for name in names if site.owner(name) == "r3"} == there, 60.0, "they are back"
     )
     site.world.run_until(lambda: site.drain("r3")["away"] == [], 10.0, "that is recorded")
+
+
+def test_a_cordon_after_a_drain_that_is_over_does_not_show_the_node_as_drained(site: Site) -> None:
+    def after(verb: NodeVerb) -> str:
+        site.ask("r1", verb, "r3")
+        site.world.run_for(5.0)
+        return node_word(merged_object(site.cluster.loops("r1").cache, Kind.NODE, "r3")["status"])
+
+    assert after(NodeVerb.DRAIN) == "Ready,Drained,SchedulingDisabled"
+    assert after(NodeVerb.UNCORDON) == "Ready"
+    assert after(NodeVerb.CORDON) == "Ready,SchedulingDisabled"
 
 
 def test_maintenance_by_the_manifest_is_each_time_a_new_drain_and_calls_nobody_back(site: Site) -> None:

@@ -78,7 +78,12 @@ def test_what_a_node_has_is_unknown_until_it_has_reported() -> None:
         ({"uid": "n", "ready": False}, "NotReady"),
         ({"uid": "n", "ready": True, "unschedulable": True}, "Ready,SchedulingDisabled"),
         (
-            {"uid": "n", "ready": True, "unschedulable": True, "drain": {"phase": "Draining"}},
+            {
+                "uid": "n",
+                "ready": True,
+                "unschedulable": True,
+                "drain": {"phase": "Draining", "inForce": True},
+            },
             "Ready,Draining,SchedulingDisabled",
         ),
         ({"uid": "n", "ready": True, "drain": {"phase": "Drained"}}, "Ready"),
