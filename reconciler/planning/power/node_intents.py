@@ -185,8 +185,7 @@ def _changed(request: NodeRequest, name: str, spec: NodeSpec, intent: NodeIntent
             return replace(intent, maintenance=on, drain=now.drain or request.id, bring_back=False)
         case NodeVerb.MAINTENANCE_OFF:
             off = _over(spec.maintenance, False)
-            drain = None if now.spec.maintenance else intent.drain
-            return replace(intent, maintenance=off, drain=drain, bring_back=request.bring_back)
+            return replace(intent, maintenance=off, drain=None, bring_back=request.bring_back)
         case NodeVerb.SHUTDOWN:
             return replace(intent, shutdown=_shutdown(request, intent), bring_back=False)
 

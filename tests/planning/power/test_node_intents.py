@@ -85,9 +85,8 @@ def test_a_drain_that_the_manifest_has_ended_does_not_come_back_with_the_next_co
     assert asks_nothing(kept(PLAIN, draining, "id2")), "nor with the manifest's"
 
 
-def test_the_end_of_a_maintenance_that_there_is_not_leaves_a_drain_alone() -> None:
-    draining = ask(NodeVerb.DRAIN)
-    assert ask(NodeVerb.MAINTENANCE_OFF, PLAIN, draining) is draining
+def test_maintenance_off_ends_any_drain_as_vcl_drain_offers_and_leaves_the_cordon() -> None:
+    assert now(PLAIN, ask(NodeVerb.MAINTENANCE_OFF, PLAIN, ask(NodeVerb.DRAIN))) == (True, False, "")
 
 
 def test_maintenance_drains_and_outlasts_a_cordon() -> None:
