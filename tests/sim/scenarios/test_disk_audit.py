@@ -71,6 +71,14 @@ def test_a_new_disk_can_give_up_only_one_of_two_that_are_taken_out() -> None:
     assert Store(replace(ROOT, disk="data")).begins("new", replaces="ceph/old") == []
 
 
+def test_that_one_may_be_what_a_disk_had_before_an_image_that_was_never_finished() -> None:
+    begun = DiskPlace(disk="data", pool="fast", image="restored", before=replace(ROOT, disk="data"))
+    assert Store(begun).begins("new", replaces="fast/first") == []
+    assert Store(begun).begins("new", replaces="fast/other") == [
+        "u1 gets the new image ceph/new, and had ceph/old"
+    ]
+
+
 def test_an_answer_that_is_taken_back_before_the_image_is_finished_gives_up_nothing() -> None:
     store = Store(ROOT)
     assert store.begins("new", replaces="fast/first") == []
