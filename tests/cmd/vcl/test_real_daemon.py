@@ -54,11 +54,12 @@ def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 @pytest.fixture
 def vcl(daemon: Path, capfd: pytest.CaptureFixture[str]) -> Any:
-    def run(*argv: str, code: int = 0) -> str:
+    def run(*argv: str, code: int = 0, notes: bool = False) -> str:
+        """Its stdout. With `notes` or a failure stderr follows, where timing decides what is told."""
         got = main([*argv, "--socket", str(daemon / "run/vcld.sock")])
         out, err = capfd.readouterr()
         assert got == code, f"{argv}: {out}{err}"
-        return out + err
+        return out + err if notes or code else out
 
     return run
 
@@ -79,7 +80,7 @@ def test_a_vm_lives_from_file_to_deletion(
     index = planned.split("Index: ")[1].strip()
     assert "not as they were" in vcl("apply", "-f", str(file), "--check-index", "0" * 12, code=1)
     made = vcl("apply", "-f", str(file), "--wait", "--check-index", index)
-    assert made.startswith("virtualmachine/web created\nvirtualmachine/web ready\n")
+    assert made == "virtualmachine/web created\nvirtualmachine/web ready\n"
     assert (manifests / "virtualmachine-web.yaml").read_text() == WEB
     assert vcl("apply", "-f", str(file)) == "virtualmachine/web unchanged\n"
     assert vcl("diff", "-f", str(file)) == ""
@@ -105,8 +106,8 @@ def test_a_vm_lives_from_file_to_deletion(
     assert (manifests / "virtualmachine-web.yaml").read_text() == WEB.replace("64Mi", "32Mi")
     assert "Virtual machines:  1: 1 Running" in vcl("cluster", "status")
     assert "Generation:   2" in vcl("describe", "vm", "web")
-    assert vcl("delete", "-f", str(file)).endswith('virtualmachine "web" deleted\n')
-    assert vcl("get", "vms") == "No resources found\n"
+    assert vcl("delete", "-f", str(file)) == 'virtualmachine "web" deleted\n'
+    assert vcl("get", "vms", notes=True) == "No resources found\n"
     assert not list(manifests.glob("*.yaml"))
 
 
@@ -220,7 +221,7 @@ def test_what_was_overwritten_and_deleted_comes_back_with_its_disk(
     assert vcl("history", "vm/mail", "--restore", "1") == "virtualmachine/mail configured\n"
     assert (daemon / "state/manifests/virtualmachine-mail.yaml").read_text() == first
     assert [path.stat().st_ino for path in images.glob("mail.root*")] == [inode]
-    assert "virtualmachine/mail: " in vcl("delete", "vm", "mail", "--purge", "--yes")
+    assert "virtualmachine/mail: " in vcl("delete", "vm", "mail", "--purge", "--yes", notes=True)
     vcl("delete", "pool", "files")
 
 
@@ -303,7 +304,7 @@ def test_a_vm_comes_back_from_a_backup_as_itself_as_another_and_as_a_file(
     told = vcl("backup", "verify", code=1)
     assert f"{block.relative_to(place)} is cut off; it is part of shop/" in told
     assert "the next backup of each of these VMs reads everything" in told
-    assert "everything was read" in vcl("backup", "create", "shop")
+    assert "everything was read" in vcl("backup", "create", "shop", notes=True)
     assert "2 backups, 1 blocks read, 0 damaged\n" in vcl("backup", "verify", "--deep")
     fill(images / "shop.root.qcow2", 2)
     id, second = vcl("backup", "list", "shop", "-o", "name").splitlines()
@@ -321,5 +322,5 @@ def test_a_vm_comes_back_from_a_backup_as_itself_as_another_and_as_a_file(
     assert filled(images / "shop.root.qcow2", 2)
     assert "shop runs" in vcl("backup", "restore", id, "--vm", "shop", code=1)
     assert "1 backups deleted" in vcl("backup", "prune", id)
-    assert "there are no backups yet" in vcl("backup", "list")
+    assert "there are no backups yet" in vcl("backup", "list", notes=True)
     vcl("delete", "vm", "shop", "other", "--purge", "--yes")
