@@ -82,15 +82,14 @@ class DiskAudit:
         former = record.instead if record is not None and unasked and uid not in self._apart else None
         owners = (uid,) if former is None else (uid, former.uid)
         places = [load(DiskPlace, v) for owner in owners for v in self._read(keys.places(owner)).values()]
-        lost = {old.where for old in places if _has(old) and not any(_is_image(disk, old) for disk in disks)}
+        had = [old for place in places if not place.left for old in place.with_earlier if _has(old)]
+        lost = {old.where for old in had if not any(_is_image(disk, old) for disk in disks)}
         lost.discard(new.where)
         earlier = self._given_up.setdefault(uid, {})
         stands_for = next((disk.get("replaces", "") for disk in disks if disk["name"] == new.disk), "")
         if before is not None and _has(before):
             lost.add(stands_for := before.where)
-        # Also what a disk had before an image that was never finished.
-        had = {old.before.where for old in places if not old.identity and old.before and _has(old.before)}
-        if stands_for in named & (lost | had):  # the others are disks that were taken out
+        if stands_for in named & lost:  # the others are disks that were taken out
             earlier.setdefault(stands_for, set()).update(lost)
         earlier[new.where] = named.union(*(earlier.get(where, ()) for where in named))
         self._ever[uid, new.where] = earlier[new.where]

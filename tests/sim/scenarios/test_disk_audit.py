@@ -75,7 +75,8 @@ def test_that_one_may_be_what_a_disk_had_before_an_image_that_was_never_finished
     begun = DiskPlace(disk="data", pool="fast", image="restored", before=replace(ROOT, disk="data"))
     assert Store(begun).begins("new", replaces="fast/first") == []
     assert Store(begun).begins("new", replaces="fast/other") == [
-        "u1 gets the new image ceph/new, and had ceph/old"
+        "u1 gets the new image ceph/new, and had ceph/old",
+        "u1 gets the new image ceph/new, and had fast/first",
     ]
 
 
