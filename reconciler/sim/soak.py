@@ -228,7 +228,7 @@ class _Run:
             writes=self._invariants.writers.writes if self._invariants.writers is not None else 0,
             moved=sum("has left" in line.text for line in world.log.lines),
             replaced=self._technicians.replaced,
-            put_back=self._storekeepers.put_back,
+            put_back=world.storage.times_put_back,
             restored=self._site.restored if self._site is not None else 0,
             ambushes=ambushes.sprung,
         )

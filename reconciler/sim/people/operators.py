@@ -111,10 +111,11 @@ class Operators:
     def _go_on(self) -> None:
         """For ever: the store may be away, or an older one be put back."""
         cluster, paused = self._cluster, {it.name for it in self._guests() if it.pause is PauseReason.USER}
+        older = cluster.world.storage.times_put_back > 0
         for vm in VMS:
             intent = load(Intent, stored(cluster, keys.intent(Kind.VIRTUAL_MACHINE, vm)) or b"{}")
             # A restart that is asked for before an older store has taken a guest over counts as done.
-            if intent.paused or (intent.restart and vm in paused):
+            if intent.paused or (older and intent.restart and vm in paused):
                 ask_of_vm(cluster, self._on(), Verb.RESUME, vm)
         if any(host.orders.stand for host in cluster.hosts.values()):
             self._start(self._on())

@@ -23,10 +23,9 @@ LOOK = 3.0
 
 
 class Storekeepers:
-    """`put_back`: how often they did."""
+    """They take a backup of the store now and then, and put the last one back."""
 
     def __init__(self, cluster: SimCluster, invariants: Invariants, seed: int) -> None:
-        self.put_back = 0
         self._cluster = cluster
         self._invariants = invariants
         self._random = Random(f"{seed}/storekeepers")
@@ -65,7 +64,6 @@ class Storekeepers:
         world.say(f"a store of revision {self._taken.revision} is put back")
         world.storage.put_back(self._taken)
         self._invariants.begin_anew()
-        self.put_back += 1
         self._at_work = False
         for name, host in self._cluster.hosts.items():
             host.accepts = True
@@ -89,7 +87,7 @@ class Storekeepers:
     def _end_unrecorded(self, host: str) -> None:
         """As a fenced node asks them to. What the store has as its own it has to end by itself."""
         loops = self._cluster.loops(host)
-        if loops is None or not self.put_back:
+        if loops is None or not self._cluster.world.storage.times_put_back:
             return
         for name in re.findall(r"virsh destroy ([\w.-]+)", loops.membership.bearing.obstacle):
             claim = load(Claim, stored(self._cluster, keys.claim(name)) or b"{}")

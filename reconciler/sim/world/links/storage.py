@@ -76,6 +76,7 @@ class Storage:
         self.leases: dict[str, bytes] = {}
         self.closed_until: dict[str, float] = {}
         """By node, when a cut or a stall of its way has ended last."""
+        self.times_put_back = 0
         self._schedule = schedule
         self._random = random
         self._say = say
@@ -136,6 +137,7 @@ class Storage:
         """An older state takes the place of this one: what still waited for this one never arrives."""
         self._held.clear()
         self.cluster.restore(backup)
+        self.times_put_back += 1
 
     def _set(self, reach: Reach, nodes: Iterable[str]) -> None:
         chosen = list(nodes) or sorted(self._ways)
