@@ -28,6 +28,9 @@ RESOLUTION = 1e-9
 LIVELOCK = 100_000
 """So many callbacks in a row without any time passing are a loop that never waits."""
 CLOSE_TRIES = 1_000
+LOOK_GRACE = 65.0
+"""Seconds that a process has to look at a task of its own that failed. Who is to look may be in a call, and
+the longest one has a deadline of 60 s."""
 
 _T = TypeVar("_T")
 _Ts = TypeVarTuple("_Ts")
@@ -101,6 +104,7 @@ class NodeLoop(asyncio.BaseEventLoop):
         self._asked: set[float] = set()
         self._alive: dict[asyncio.Task[Any], None] = {}
         self._ended_badly: list[tuple[float, asyncio.Task[Any]]] = []
+        self._ran, self._runs_since = 0.0, schedule.now
 
     # -- what asyncio asks of a loop -------------------------------------------------------------------
 
@@ -194,11 +198,11 @@ class NodeLoop(asyncio.BaseEventLoop):
 
     def pause(self) -> None:
         """SIGSTOP: nothing runs until `resume`; its clock goes on."""
-        self.paused = True
+        self._ran, self.paused = self._has_run(), True
 
     def resume(self) -> None:
         """SIGCONT: what arrived meanwhile is handled first, then the timers that are late."""
-        self.paused = False
+        self._ran, self._runs_since, self.paused = self._has_run(), self._schedule.now, False
         if not self.dropped:
             self._wake(self._schedule.now)
 
@@ -210,6 +214,7 @@ class NodeLoop(asyncio.BaseEventLoop):
 
     def drop(self) -> None:
         """The process is gone. Its coroutines stay as they are, for ever suspended."""
+        self.tell_forgotten()
         self.dropped = True
         self._due.clear()
         self._timers.clear()
@@ -228,21 +233,21 @@ class NodeLoop(asyncio.BaseEventLoop):
             events._set_running_loop(before)
             self._closed = True
 
-    def forgotten(self, before: float = float("inf")) -> list[tuple[str, BaseException]]:
-        """Tasks that ended with an exception by then (world time) which nobody has asked for; told once."""
-        found: list[tuple[str, BaseException]] = []
-        late: list[tuple[float, asyncio.Task[Any]]] = []
-        for at, task in self._ended_badly:
-            if at > before:
-                late.append((at, task))
-            elif _unseen(task):
-                error = task.exception()
-                assert error is not None
-                found.append((f"task {task.get_name()} failed and nobody looked", error))
-        self._ended_badly = late
-        return found
+    def tell_forgotten(self, grace: float = LOOK_GRACE) -> None:
+        """Fail for the tasks whose exception nobody has asked for, although the process has run for `grace`
+        seconds since; once for each."""
+        unseen = [(at, task) for at, task in self._ended_badly if _unseen(task)]
+        before = self._has_run() - grace
+        self._ended_badly = [(at, task) for at, task in unseen if at > before]
+        for at, task in unseen:
+            if at <= before:
+                self._failed(f"task {task.get_name()} failed and nobody looked", task.exception())
 
     # -- inside ----------------------------------------------------------------------------------------
+
+    def _has_run(self) -> float:
+        """Seconds of the world in which it did not stand still."""
+        return self._ran + (0.0 if self.paused else self._schedule.now - self._runs_since)
 
     def _wake(self, when: float) -> None:
         if when < self._wakes_at:
@@ -320,7 +325,7 @@ class NodeLoop(asyncio.BaseEventLoop):
     def _ended(self, task: asyncio.Task[Any]) -> None:
         self._alive.pop(task, None)
         if _unseen(task):
-            self._ended_badly.append((self._schedule.now, task))
+            self._ended_badly.append((self._has_run(), task))
 
     def _finalize(self, generator: Any) -> None:
         self.call_soon(self.create_task, generator.aclose())

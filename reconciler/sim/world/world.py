@@ -19,15 +19,13 @@ from reconciler.sim.world.faults import Faults
 from reconciler.sim.world.links.connection import NetworkTimes
 from reconciler.sim.world.links.network import Network
 from reconciler.sim.world.links.storage import Storage
-from reconciler.sim.world.loop import NodeLoop, nobody_running
+from reconciler.sim.world.loop import LOOK_GRACE, NodeLoop, nobody_running
 from reconciler.sim.world.node import Node, NodePorts, Program
 from reconciler.sim.world.record import Log, NodeLogs
 from reconciler.sim.world.schedule import Schedule
 
 PRODUCTION = ("reconciler", "vcld")
 """Whose log records are the nodes' own."""
-LOOK_GRACE = 5.0
-"""Virtual seconds that a node has to look at a task of its own that failed."""
 
 
 class World:
@@ -144,7 +142,7 @@ class World:
                     schedule.now = end
             finally:
                 self._deafen()
-            self._raise_failures(schedule.now - LOOK_GRACE)
+            self._raise_failures(LOOK_GRACE)
         return False
 
     def _check(self, check: Callable[[], object]) -> None:
@@ -167,11 +165,9 @@ class World:
         text = f"{node} at {self.now:.3f} s: {what}{said} ({self.reproducer})"
         self._failures.append((text, error))
 
-    def _raise_failures(self, before: float) -> None:
+    def _raise_failures(self, grace: float) -> None:
         for loop in self._loops:
-            if not loop.dropped:
-                for what, cause in loop.forgotten(before):
-                    self.fail(loop.name, what, cause)
+            loop.tell_forgotten(grace)
         if self._failures:
             text, error = self._failures[0]
             self._failures.clear()
@@ -183,7 +179,7 @@ class World:
         """The world is over. With `look`, raises NodeFailed for a failure that nobody has seen."""
         try:
             if look:
-                self._raise_failures(float("inf"))
+                self._raise_failures(0.0)
         finally:
             loops, self._loops = self._loops, []
             for loop in loops:

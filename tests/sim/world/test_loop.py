@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from reconciler.sim.world import NodeFailed, NodePorts, NotInTime, World
+from reconciler.sim.world.loop import LOOK_GRACE
 
 
 async def idle(ports: NodePorts) -> None:
@@ -134,23 +135,44 @@ def test_a_failing_callback_ends_the_run() -> None:
             world.run_for(10)
 
 
+async def forgetful(ports: NodePorts) -> None:
+    async def fails() -> None:
+        raise RuntimeError("unseen")
+
+    ports.memory["task"] = asyncio.create_task(fails(), name="worker")
+    await asyncio.sleep(1000)
+
+
 def test_a_task_that_failed_and_that_nobody_looked_at_ends_the_run() -> None:
-    async def program(ports: NodePorts) -> None:
-        async def fails() -> None:
-            raise RuntimeError("unseen")
-
-        ports.memory["task"] = asyncio.create_task(fails(), name="worker")
-        await asyncio.sleep(100)
-
     with World(seed=1) as world:
-        world.add("a", program).power_on()
+        world.add("a", forgetful).power_on()
         with pytest.raises(NodeFailed, match="task worker failed and nobody looked: RuntimeError: unseen"):
-            world.run_for(10)
+            world.run_for(LOOK_GRACE + 1)
     world = World(seed=1)
-    world.add("a", program).power_on()
+    world.add("a", forgetful).power_on()
     world.run_for(1)
     with pytest.raises(NodeFailed, match="unseen"):
         world.close()
+
+
+def test_also_when_its_process_is_killed_before_the_run_is_over() -> None:
+    with World(seed=1) as world:
+        world.add("a", forgetful).power_on()
+        world.at(LOOK_GRACE + 1, world.node("a").kill)
+        with pytest.raises(NodeFailed, match="unseen"):
+            world.run_for(LOOK_GRACE + 10)
+
+
+def test_a_process_that_stood_still_has_had_no_time_to_look() -> None:
+    with World(seed=1) as world:
+        node = world.add("a", forgetful)
+        node.power_on()
+        world.at(1, node.pause)
+        world.at(2 * LOOK_GRACE, node.resume)
+        world.run_for(2 * LOOK_GRACE + 1)
+        node.kill()
+        world.run_for(2 * LOOK_GRACE)
+        assert not world.log.said("FAILED")
 
 
 def test_a_task_whose_failure_somebody_looks_at_later_is_fine() -> None:
@@ -159,13 +181,14 @@ def test_a_task_whose_failure_somebody_looks_at_later_is_fine() -> None:
             raise RuntimeError("seen")
 
         task = asyncio.create_task(fails())
-        await asyncio.sleep(2)
+        await asyncio.sleep(60)
         assert isinstance(task.exception(), RuntimeError)
         ports.log("looked")
         await asyncio.sleep(100)
 
     with World(seed=1) as world:
         world.add("a", program).power_on()
+        world.run_for(59)
         world.run_for(20)
         assert world.log.said("looked")
 

@@ -180,5 +180,5 @@ def test_two_daemons_cannot_have_one_port(mesh: Mesh) -> None:
 
     mesh.world.node("a").spawn(second)
     with pytest.raises(NodeFailed, match="port 7480 of a is in use") as caught:
-        mesh.world.run_for(10)
+        mesh.world.run_for(100)
     assert isinstance(caught.value.__cause__, VclError)
