@@ -13,7 +13,7 @@
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
 * In a random run, no guest is ended or moved for nothing.
-* No loop fails, and none repeats itself without a pause.
+* No loop fails, also not for one round or one VM, and none repeats itself without a pause.
 """
 
 from __future__ import annotations
@@ -182,7 +182,7 @@ class Invariants:
     def _no_loop_failed(self) -> None:
         lines = self._cluster.world.log.lines
         for line in lines[self._lines :]:
-            if line.text.startswith("ERROR ") and ("failed" in line.text or "Traceback" in line.text):
+            if line.caught:
                 self._broken.append(f"{line.node}: {line.text}")
             said = line.node, line.at // WINDOW, FIGURES.sub("", line.text)
             self._said[said] += 1

@@ -11,11 +11,13 @@ from typing import NamedTuple
 
 
 class Line(NamedTuple):
-    """`at` in virtual seconds; `node` is empty for what concerns the world."""
+    """`at` in virtual seconds; `node` is empty for what concerns the world. `caught`: it tells of an
+    exception with its traceback, as a node does of a bug that it survives."""
 
     at: float
     node: str
     text: str
+    caught: bool = False
 
     def __str__(self) -> str:
         return f"{self.at:10.3f}  {self.node or '*':<8}  {self.text}"
@@ -28,9 +30,9 @@ class Log:
         self.lines: list[Line] = []
         self._now = now
 
-    def write(self, node: str, text: str) -> None:
+    def write(self, node: str, text: str, *, caught: bool = False) -> None:
         """One more line, now."""
-        self.lines.append(Line(self._now(), node, text))
+        self.lines.append(Line(self._now(), node, text, caught))
 
     def said(self, text: str, *, node: str | None = None, since: float = 0.0) -> list[Line]:
         """The lines that contain `text`, of that node if it is given (empty: the world's own)."""
@@ -64,7 +66,7 @@ class NodeLogs(logging.Handler):
         if node is None:
             return
         text = f"{record.levelname} {record.name}: {record.getMessage()}"
-        if record.exc_info and record.exc_info[1] is not None:
-            error = record.exc_info[1]
+        error = record.exc_info[1] if record.exc_info else None
+        if error is not None:
             text += f" ({type(error).__name__}: {error})"
-        self._log.write(node, text)
+        self._log.write(node, text, caught=error is not None)

@@ -268,3 +268,12 @@ def test_a_loop_that_tries_without_a_pause_is_found_out(pause: float, spins: boo
         name = Site(world).started().owner()
         with pytest.raises(InvariantBroken, match=f"{name} said 100 times") if spins else nullcontext():
             world.call(name, trying, 70.0)
+
+
+def test_a_bug_that_a_node_logs_and_survives_is_found_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    with World(seed=3) as world:
+        site = Site(world).started()
+        monkeypatch.setattr("reconciler.loops.guests.agent.decide", lambda view: {}["step"])
+        site.cluster.save("r1", "db.yaml", virtual_machine("db"))
+        with pytest.raises(InvariantBroken, match=r"vm db: unexpected error \(KeyError: 'step'\)"):
+            world.run_for(10.0)
