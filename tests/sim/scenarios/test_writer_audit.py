@@ -5,12 +5,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
 from reconciler.ports.fencer import Fencer, Guard
 from reconciler.resources.fencing import Blocklisted, FenceOrder, Proof
+from reconciler.sim.disks import SimFiles
 from reconciler.sim.fencer import YEARS
+from reconciler.sim.guests.guests import Guest
 from reconciler.sim.scenarios.invariants import InvariantBroken
 from reconciler.sim.scenarios.writer_audit import file_trouble
 from reconciler.sim.site.ceph import SiteCeph
@@ -169,3 +172,24 @@ def test_the_audit_catches_a_file_that_goes_into_the_trash_under_its_guest() -> 
         files.files[files.trashed[0]] = files.files.pop("/files/web.root.raw")
         (found,) = file_trouble(files, running)
         assert found.endswith("writes to /files/web.root.raw, which went into the trash")
+
+
+def test_the_audit_catches_a_write_to_an_image_that_is_going_back_to_a_snapshot() -> None:
+    with World(seed=3) as world:
+        site = Site(world, SiteFencer).started()
+        site.ceph.images.find(site.ceph.qemus[0].images[0]).reverting = "first"
+        with pytest.raises(InvariantBroken, match="which is half of a snapshot"):
+            world.run_for(3.0)
+
+
+def test_the_audit_catches_two_writers_to_a_file_and_what_befalls_the_base_of_a_clone() -> None:
+    files = SimFiles()
+    files.add("/base", size=1)
+    web, db = (Guest(name=name, uid=name, writable=("/base",)) for name in ("web", "db"))
+    assert list(file_trouble(files, [("r1", web), ("r2", db)])) == [
+        "/base is written by web on r1 and by db on r2"
+    ]
+    files.files["/clone"] = replace(files.files["/base"], backing="/base")
+    assert list(file_trouble(files, [("r1", web)])) == ["web on r1 writes to /base, on which /clone is built"]
+    del files.files["/base"]
+    assert list(file_trouble(files, [])) == ["/clone is built on /base, which is gone"]
