@@ -125,25 +125,24 @@ class Answers:
         return said
 
     def _shares_an_image(self, vm: str) -> bool:
-        """Whether they have written an image's name into this manifest that is in another, or that vcl has
-        chosen for another VM."""
+        """Whether a disk of this manifest is an image that is in another, or that vcl has chosen for another
+        VM."""
         listed = self._cluster.world.storage.cluster.list
         records = [load(SpecRecord, item.value) for item in listed(keys.spec(Kind.VIRTUAL_MACHINE, "")).items]
-        chosen = {
-            load(DiskPlace, item.value).image
-            for each in records
-            if each.metadata.name != vm
-            for item in listed(keys.places(each.metadata.uid)).items
-        }
-        images = {
-            each.metadata.name: {
-                disk.get("image") or f"{each.metadata.name}.{disk['name']}"
-                for disk in each.spec.get("disks", ())
+        mine, theirs = set[str](), set[str]()
+        for record in records:
+            name, uid = record.metadata.name, record.metadata.uid
+            places = (load(DiskPlace, item.value) for item in listed(keys.places(uid)).items)
+            chosen = {place.disk: place.image for place in places}
+            images = {
+                disk.get("image") or chosen.get(disk["name"], f"{name}.{disk['name']}")
+                for disk in record.spec.get("disks", ())
             }
-            for each in records
-        }
-        mine = images.pop(vm, set())
-        return wanted(self._cluster, vm) and any(mine & theirs for theirs in (chosen, *images.values()))
+            if name == vm:
+                mine = images
+            else:
+                theirs |= {*images, *chosen.values()}
+        return wanted(self._cluster, vm) and bool(mine & theirs)
 
     def _outlives(self, vm: str) -> bool:
         """Whether an earlier VM runs under the name of one that they have removed: vcl never ends that, and

@@ -7,8 +7,11 @@ from random import Random
 
 import pytest
 
+from reconciler.planning.guests.intents import Verb
 from reconciler.sim.people import by_hand
 from reconciler.sim.people.answers import Answers
+from reconciler.sim.scenarios.expect import running
+from reconciler.sim.scenarios.verbs import ask_of_vm
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import World
 from tests.sim.site.site import NODES, Site
@@ -24,6 +27,22 @@ def test_a_vm_that_names_the_image_of_another_gets_its_own() -> None:
         answers = Answers(site.cluster, Random(0), lambda *words: saved.append(words), choose=True)
         answers.give("web")
         answers.give("copy")
+        assert saved == [("copy", {})]
+
+
+def test_so_does_one_whose_disk_is_that_image_by_its_record_alone() -> None:
+    with World(seed=3) as world:
+        site, saved = Site(world).started(), []
+        ask_of_vm(site.cluster, "r1", Verb.STOP, "web")
+        world.run_until(lambda: not site.owner(), 30.0, "web is stopped")
+        disk = {"disk": "1Gi", "called": "data"}
+        site.cluster.save("r1", "copy.yaml", virtual_machine("copy", image="web.root", **disk))
+        world.run_until(lambda: running(site.cluster, "copy"), 30.0, "copy runs on its image")
+        site.cluster.save("r1", "copy.yaml", virtual_machine("copy", **disk))
+        for verb, vm in ((Verb.STOP, "copy"), (Verb.START, "web"), (Verb.START, "copy")):
+            ask_of_vm(site.cluster, "r1", verb, vm)
+            world.run_for(10.0)
+        Answers(site.cluster, Random(0), lambda *words: saved.append(words), choose=True).give("copy")
         assert saved == [("copy", {})]
 
 
