@@ -1,4 +1,4 @@
-"""Runs loops for ever: one that fails is logged whole and started again, and the others go on."""
+"""Runs loops for ever: one that fails is logged and started again, and the others go on."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping
 
 from reconciler.planning.backoff import delay
 from reconciler.ports.clock import Clock, Ids
+from reconciler.resources.errors import VclError
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +56,10 @@ class Supervisor:
                 reason = "it ended"
             except Exception as error:
                 reason = f"{type(error).__name__}: {error}"
-                log.exception("loop %s failed; the other loops go on", name)
+                if isinstance(error, VclError) and error.cure:  # for a person to mend, and no bug
+                    log.error("loop %s cannot run: %s", name, error)
+                else:
+                    log.exception("loop %s failed; the other loops go on", name)
             if self._clock.monotonic() - began > STEADY_AFTER:
                 failures = 0
             failures += 1

@@ -22,6 +22,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
+from reconciler.loops.host import supervisor
 from reconciler.loops.manifests.reader import digest
 from reconciler.planning.manifests.placing_files import keeps_conflict
 from reconciler.resources import keys
@@ -44,6 +45,7 @@ MASTERS = (keys.BINDINGS, keys.MASTER_STATUS)
 """What only the master writes."""
 SPINS, WINDOW = 100, 10.0
 """A node that says the same so often within so many seconds does not pause between its tries."""
+SUPERVISOR = f"ERROR {supervisor.log.name}: "
 FIGURES = re.compile(r"(?<=[ (])[\d.]+(?= )")
 
 
@@ -182,7 +184,7 @@ class Invariants:
     def _no_loop_failed(self) -> None:
         lines = self._cluster.world.log.lines
         for line in lines[self._lines :]:
-            if line.caught:
+            if line.caught or line.text.startswith(SUPERVISOR):
                 self._broken.append(f"{line.node}: {line.text}")
             said = line.node, line.at // WINDOW, FIGURES.sub("", line.text)
             self._said[said] += 1

@@ -12,6 +12,7 @@ import pytest
 
 from reconciler.ports.fencer import Fencer, Guard
 from reconciler.resources.domains import PauseReason
+from reconciler.resources.errors import VclError
 from reconciler.resources.fencing import Blocklisted, FenceOrder, Proof, host_entry
 from reconciler.resources.images import RbdName
 from reconciler.resources.records import ClaimPhase
@@ -277,3 +278,12 @@ def test_a_bug_that_a_node_logs_and_survives_is_found_out(monkeypatch: pytest.Mo
         site.cluster.save("r1", "db.yaml", virtual_machine("db"))
         with pytest.raises(InvariantBroken, match=r"vm db: unexpected error \(KeyError: 'step'\)"):
             world.run_for(10.0)
+
+
+def test_so_is_a_loop_that_ends_by_an_error_with_a_cure(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def refuses(self: object) -> None:
+        raise VclError("no", cure="say yes")
+
+    monkeypatch.setattr("reconciler.loops.manifests.sync.ManifestSync.run", refuses)
+    with World(seed=3) as world, pytest.raises(InvariantBroken, match="cannot run: no; say yes"):
+        Site(world)
