@@ -128,6 +128,7 @@ def node(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Any]:
             yield made
         finally:
             made.close()
+        cluster.no_traceback(tmp_path / "log")
 
 
 @contextlib.contextmanager

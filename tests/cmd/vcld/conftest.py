@@ -185,6 +185,7 @@ def _end(node: Node) -> None:
     if node.process is not None:
         node.process.kill()
         node.process.wait(20)
+    cluster.no_traceback(node.root / "log")
 
 
 def free_ports(count: int) -> list[int]:

@@ -24,6 +24,7 @@ from reconciler.resources.transactions import Put, Txn
 
 pytestmark = pytest.mark.slow
 
+cluster = sys.modules["vcl_lab_cluster"]
 
 PATIENCE = (
     "apiVersion: vcl/v1\nkind: Cluster\nmetadata: {name: cluster}\nspec: {deletion: {graceSeconds: 1}}\n"
@@ -150,7 +151,6 @@ def test_an_unknown_controller_names_the_known_ones(node) -> None:
     assert node.process.wait(20) == 1
     node.process = None
     assert "dummy" in node.log()
-    assert "Traceback" not in node.log()
 
 
 def test_a_store_that_was_restored_from_a_backup_freezes_the_node(node, tmp_path: Path) -> None:
@@ -289,7 +289,6 @@ def test_a_damaged_store_is_refused_in_words(node) -> None:
     assert node.process.wait(30) == 1
     node.process = None
     assert "error: " in node.log()
-    assert "Traceback" not in node.log()
     with closing(sqlite3.connect(store)) as connection, pytest.raises(sqlite3.DatabaseError):
         connection.execute("select 1 from sqlite_master")
 
@@ -312,6 +311,7 @@ def test_prometheus_reads_them_at_a_port_once_there_is_a_token(node, tmp_path: P
     node.settings = {"metrics": {"bind": "127.0.0.1", "port": port, "tokenFile": str(token)}}
     node.start()
     node.until(lambda: "the token for metrics does not exist" in node.vcl("cluster", "status").stdout)
+    assert "the token for metrics does not exist; make one with" in node.log()
     token.touch(0o600)
     token.write_text("0123456789abcdef")
 
@@ -349,7 +349,6 @@ def test_a_store_in_ceph_without_its_binding_is_told_with_the_cure(node) -> None
     assert node.process.wait(30) == 1
     node.process = None
     assert "rados, cannot be loaded: librados.so is not there; install python3-rados" in node.log()
-    assert "Traceback" not in node.log()
 
 
 @pytest.mark.usefixtures("without_ceph")
@@ -371,6 +370,9 @@ def test_a_crash_leaves_pythons_own_traceback_which_shows_no_variables(node) -> 
     assert node.process.wait(30) == 1
     node.process = None
     assert "Traceback (most recent call last):\n  File " in node.log()
+    with pytest.raises(cluster.LabFailed, match="tells of a bug"):  # as it would at the end of any test
+        cluster.no_traceback(node.root / "log")
+    (node.root / "log").unlink()
 
 
 def test_libraries_are_not_taken_apart_under_their_threads_at_the_end(node) -> None:

@@ -14,7 +14,7 @@ from .faults import Faults, Way
 from .host import Address, Host
 from .lab import ClusterLab, cluster_lab, sweep
 from .node import Node
-from .processes import LabFailed, first_process, processes, until
+from .processes import LabFailed, first_process, no_traceback, processes, until
 from .records import BLOCK, Written, foreign, records
 from .settings import CephSettings, LabSettings, Layout, kept
 from .storage import Storage
@@ -41,6 +41,7 @@ __all__ = [
     "first_process",
     "foreign",
     "kept",
+    "no_traceback",
     "processes",
     "records",
     "runs",

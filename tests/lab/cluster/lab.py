@@ -22,7 +22,7 @@ from .faults import Faults
 from .host import Address, Host
 from .hyperconverged import MONITORS, SpreadStorage
 from .node import Node
-from .processes import LabFailed, start_time
+from .processes import LabFailed, no_traceback, start_time
 from .settings import MOST_NODES, LabSettings, Layout, kept
 from .storage import Storage
 from .switch import Switch
@@ -155,6 +155,7 @@ def cluster_lab(settings: LabSettings) -> Iterator[ClusterLab]:
         lab.start(with_owner=True)
         yield lab
         lab.audit.close()
+        no_traceback(*(node.host.log("vcld") for node in lab.nodes.values()))
     finally:
         lab.stop()
         if warm is not None:

@@ -168,3 +168,12 @@ def start_time(pid: int) -> str:
         return ""
     fields = text.rpartition(") ")[2].split()
     return "" if fields[0] in "ZX" else fields[19]
+
+
+def no_traceback(*logs: Path) -> None:
+    """Raises LabFailed when one of these logs of vcld has one: vcld survives its bugs, and a later try may
+    do the work, so nothing else shows them."""
+    for log in filter(Path.exists, logs):
+        before, found, after = log.read_text(errors="replace").partition("Traceback (most recent call last)")
+        if found:
+            raise LabFailed(f"{log} tells of a bug:\n{before[-500:]}{found}{after[:5000]}")
