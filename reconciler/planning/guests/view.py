@@ -75,6 +75,8 @@ class Memory:
     thaw_at: float = 0.0
     thawed: str = ""
     """The incarnation whose file systems were told to go on."""
+    reset: str | None = None
+    """The request for which the button was pressed: only the word of it is still to be written."""
     failed: Step | None = None
     """What failed last: it is not done again before `retry_at`."""
     failed_at: float = 0.0

@@ -14,6 +14,7 @@ from reconciler.loops.guests.intents import Intents
 from reconciler.loops.status.objects import Objects
 from reconciler.planning.guests.intents import Verb
 from reconciler.ports.controller import ControllerContext
+from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
 from reconciler.resources.virtualmachine import RunStrategy
@@ -21,7 +22,7 @@ from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController, create
 from reconciler.sim.guests.lifecycle import DummyLifecycle
 from reconciler.sim.site.node import SimNode
-from reconciler.sim.store import MemoryStore
+from reconciler.sim.store import MemoryStore, TxnFault, touching
 
 SMALL = {"cpu": {"cores": 1}, "memory": "64Mi", "controller": "dummy"}
 
@@ -128,6 +129,27 @@ async def test_a_reset_leaves_the_run_as_it_is(seen: Seen) -> None:
     assert after == replace(before, reset=seen.node.views.intent("web").reset)
     assert "intent" not in seen.status()
     assert seen.status()["phase"] == "Running"
+
+
+class Counting(DummyLifecycle):
+    resets = 0
+
+    async def reset(self, name: str, *, timeout: float) -> None:
+        self.resets += 1
+        await super().reset(name, timeout=timeout)
+
+
+@pytest.mark.parametrize("fault", list(TxnFault))
+async def test_a_guest_is_reset_once_a_word_whatever_the_store_does(seen: Seen, fault: TxnFault) -> None:
+    guests = seen.dummy.lifecycle = Counting(seen.dummy.hypervisor)
+    views = seen.node.views
+    await seen.node.apply("web", SMALL)
+    await seen.becomes("Running")
+    for times in (1, 2):
+        seen.node.store.arm(fault, count=3, when=touching(keys.claim("web")))
+        await seen.ask(Verb.RESET)
+        await seen.node.until(lambda: views.claim("web").reset == views.intent("web").reset, 60.0)
+        assert guests.resets == times
 
 
 class Buttonless(DummyLifecycle):

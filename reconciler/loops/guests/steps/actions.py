@@ -183,13 +183,14 @@ class Actions:
             await commit_claim(context, job, replace(claim, stilled=False))
 
     async def _reset(self, job: Job) -> None:
-        """First the reset, then the word that it was: one that is cut off in between is done once more."""
-        claim = job.view.claim
+        """First the reset, then the word that it was: a new daemon in between does it once more."""
+        claim, asked = job.view.claim, job.view.wanted.intent.reset
         assert claim is not None
         able = isinstance(job.controller, Resetter)
-        if isinstance(job.controller, Resetter):
+        if isinstance(job.controller, Resetter) and job.state.memory.reset != asked:
             await job.controller.reset(job.name, timeout=self._context.deadlines.act)
-        await commit_claim(self._context, job, replace(claim, reset=job.view.wanted.intent.reset))
+            job.state.memory = replace(job.state.memory, reset=asked)
+        await commit_claim(self._context, job, replace(claim, reset=asked))
         if able:
             self._event(job, "Reset", "reset by `vcl reset`, without asking the guest")
         else:
