@@ -269,7 +269,7 @@ class Agent:
             await self.turns.give(name, lambda: self._look(name, state))
             await self._settle(name, state)
             state.unknown_count = state.conflicts = 0
-        except ConflictError as error:
+        except (ConflictError, NotFound) as error:  # its record has changed, or its guest has ended meanwhile
             state.conflicts += 1
             log.info("vm %s: %s; looking again", name, error.message)
             self._queue.add_at(name, now + min(state.conflicts * CATCH_UP, FIRST))

@@ -16,6 +16,7 @@ from reconciler.planning.guests.intents import Verb
 from reconciler.ports.controller import ControllerContext
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
+from reconciler.resources.errors import NotFound
 from reconciler.resources.kinds import Kind
 from reconciler.resources.virtualmachine import RunStrategy
 from reconciler.sim.clock import LoopClock
@@ -150,6 +151,21 @@ async def test_a_guest_is_reset_once_a_word_whatever_the_store_does(seen: Seen, 
         await seen.ask(Verb.RESET)
         await seen.node.until(lambda: views.claim("web").reset == views.intent("web").reset, 60.0)
         assert guests.resets == times
+
+
+async def test_a_guest_that_ends_while_it_is_read_is_no_error(seen: Seen, monkeypatch, caplog) -> None:
+    info, misses = seen.dummy.guest.info, [NotFound("there is no such domain")]
+
+    async def once_gone(name: str, *, timeout: float) -> object:
+        if misses:
+            raise misses.pop()
+        return await info(name, timeout=timeout)
+
+    monkeypatch.setattr(seen.dummy.guest, "info", once_gone)
+    await seen.node.apply("web", SMALL)
+    await seen.node.until(lambda: not misses, 30.0)
+    await seen.becomes("Running")
+    assert [record.message for record in caplog.records if record.exc_info] == []
 
 
 class Buttonless(DummyLifecycle):
