@@ -37,6 +37,11 @@ def tpm(proof: Any, node: str) -> bytes:
     return bytes(content[begin : begin + 400])
 
 
+def test_the_hosts_are_set_up_for_it_as_the_manual_says(proof: Any) -> None:
+    for node in proof.nodes.values():
+        assert [each["level"] for each in node.ask("doctor", "migration")] == ["OK", "OK"]
+
+
 def test_a_guest_counts_on_elsewhere_and_comes_back(proof: Any) -> None:
     source, target = proof.workers()
     proof.run("moved", source, also="  tpm: true\n")

@@ -4,6 +4,7 @@ takes a guest from anybody."""
 from __future__ import annotations
 
 import os
+import re
 import shlex
 from collections.abc import Iterator
 from importlib.resources import files
@@ -16,6 +17,7 @@ from vcl.host.node_config import NodeConfig
 
 HOOK = "/etc/libvirt/hooks/qemu.d/vcl"
 _PORTS = {"tcp": 16509, "tls": 16514}
+_MEMORY_PORTS = {"min": 49152, "max": 49215}
 
 
 def findings(machine: Machine, config: NodeConfig) -> Iterator[Finding]:
@@ -23,7 +25,38 @@ def findings(machine: Machine, config: NodeConfig) -> Iterator[Finding]:
     controllers = config.said.get("controllers")
     if controllers is None or "libvirt" in controllers:
         yield from _listening(machine, config)
+        yield from _memory_ports(machine)
         yield _hook(machine)
+
+
+def _memory_ports(machine: Machine) -> Iterator[Finding]:
+    """libvirt chooses a free port, and then the arriving QEMU connects to Ceph before it listens. When the
+    kernel gives it that very port for it, QEMU listens for IPv6 alone, without a word."""
+    drawn = (machine.text("/proc/sys/net/ipv4/ip_local_port_range") or "").split()
+    if not drawn:
+        return
+    conf = machine.text("/etc/libvirt/qemu.conf") or ""
+    ends = _MEMORY_PORTS | dict(re.findall(r"^\s*migration_port_(min|max)\s*=\s*(\d+)", conf, re.MULTILINE))
+    ports = f"{ends['min']}-{ends['max']}"
+    reserved = (machine.text("/proc/sys/net/ipv4/ip_local_reserved_ports") or "").replace(",", " ").split()
+    if _among(ports) & _among("-".join(drawn)) <= _among(*reserved):
+        message = f"no outgoing connection takes the ports {ports}, at which guests arrive"
+        yield Finding(check="migration", level=Level.OK, message=message)
+    else:
+        yield Finding(
+            check="migration",
+            level=Level.WARN,
+            message=f"outgoing connections may take the ports {ports}, at which guests arrive: now and then "
+            'a migration to this host fails with "Connection refused", and a drain restarts that guest',
+            cure=f"echo net.ipv4.ip_local_reserved_ports={','.join([*reserved, ports])} "
+            "> /etc/sysctl.d/60-vcl-ports.conf && sysctl --system",
+        )
+
+
+def _among(*spans: str) -> set[int]:
+    """The ports of spans such as `80` and `49152-49215`."""
+    ends = [span.split("-") for span in spans]
+    return {port for each in ends for port in range(int(each[0]), int(each[-1]) + 1)}
 
 
 def _hook(machine: Machine) -> Finding:

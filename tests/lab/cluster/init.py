@@ -22,6 +22,7 @@ from pathlib import Path
 OWN = ("/etc", "/var/lib", "/var/log", "/var/cache")
 """Covered by an empty layer, so that a mount point can be made without touching this machine's disk."""
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
+RESERVED_PORTS = "/proc/sys/net/ipv4/ip_local_reserved_ports"
 
 
 def main() -> None:
@@ -37,6 +38,7 @@ def main() -> None:
                 _bind(path, Path("/") / path.relative_to(files))
         _mount("--bind", "/run/lab/boot_id", BOOT_ID)
         socket.sethostname(name)
+        Path(RESERVED_PORTS).write_text("49152-49215\n")  # as docs/migration.md asks of every host
     (place / "ready").write_text(boot)
     _reap()
 

@@ -369,6 +369,30 @@ def test_nothing_is_said_of_migrations_that_need_no_port_of_libvirt(well: Machin
     assert "migration" not in {finding.check for finding in found(well)}
 
 
+@pytest.mark.parametrize(
+    ("drawn", "reserved", "conf", "cure"),
+    [
+        ("32768\t60999", "", "#migration_port_min = 20000", "=49152-49215 "),
+        ("32768\t60999", "8080,49152-49160", "", "=8080,49152-49160,49152-49215 "),
+        ("32768\t60999", "49152-49215", "migration_port_max = 49300", "=49152-49215,49152-49300 "),
+        ("32768\t60999", "8080,49000-50000", "", ""),
+        ("32768\t49151", "", "", ""),
+        ("32768\t60999", "", "migration_port_min=20000\nmigration_port_max = 20063", ""),
+    ],
+)
+def test_ports_of_arriving_guests_that_outgoing_connections_may_take_are_to_be_reserved(
+    well: Machine, drawn: str, reserved: str, conf: str, cure: str
+) -> None:
+    kernel = well.path("/proc/sys/net/ipv4")
+    kernel.mkdir(parents=True)
+    (kernel / "ip_local_port_range").write_text(f"{drawn}\n")
+    (kernel / "ip_local_reserved_ports").write_text(f"{reserved}\n")
+    well.path("/etc/libvirt/qemu.conf").write_text(f"{conf}\n")
+    _, finding = (each for each in found(well) if each.check == "migration")
+    assert finding.level is (Level.WARN if cure else Level.OK)
+    assert cure in finding.cure
+
+
 def test_a_host_without_the_hook_is_told_how_to_install_it(well: Machine) -> None:
     well.path(HOOK).unlink()
     finding = only(well)
