@@ -13,7 +13,7 @@
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
 * In a random run, no guest is ended or moved for nothing.
-* No loop fails, also not for one round or one VM, and none repeats itself without a pause.
+* No loop fails or logs an error, also not for one round or one VM, and none repeats itself without a pause.
 """
 
 from __future__ import annotations
@@ -22,7 +22,6 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from reconciler.loops.host import supervisor
 from reconciler.loops.manifests.reader import digest
 from reconciler.planning.manifests.placing_files import keeps_conflict
 from reconciler.resources import keys
@@ -45,7 +44,8 @@ MASTERS = (keys.BINDINGS, keys.MASTER_STATUS)
 """What only the master writes."""
 SPINS, WINDOW = 100, 10.0
 """A node that says the same so often within so many seconds does not pause between its tries."""
-SUPERVISOR = f"ERROR {supervisor.log.name}: "
+ERROR = re.compile(r"ERROR \S+: (?!this daemon waits)")
+"""A daemon waits, and rightly calls for a person, when another machine has its name."""
 FIGURES = re.compile(r"(?<=[ (])[\d.]+(?= )")
 
 
@@ -184,7 +184,7 @@ class Invariants:
     def _no_loop_failed(self) -> None:
         lines = self._cluster.world.log.lines
         for line in lines[self._lines :]:
-            if line.caught or line.text.startswith(SUPERVISOR):
+            if line.caught or ERROR.match(line.text):
                 self._broken.append(f"{line.node}: {line.text}")
             said = line.node, line.at // WINDOW, FIGURES.sub("", line.text)
             self._said[said] += 1

@@ -280,6 +280,16 @@ def test_a_bug_that_a_node_logs_and_survives_is_found_out(monkeypatch: pytest.Mo
             world.run_for(10.0)
 
 
+def test_so_is_any_error_that_a_node_logs() -> None:
+    async def complains(ports: object) -> None:
+        logging.getLogger("reconciler.loops").error("a record cannot be read")
+
+    with World(seed=3) as world:
+        name = Site(world).started().owner()
+        with pytest.raises(InvariantBroken, match="a record cannot be read"):
+            world.call(name, complains, 1.0)
+
+
 def test_so_is_a_loop_that_ends_by_an_error_with_a_cure(monkeypatch: pytest.MonkeyPatch) -> None:
     async def refuses(self: object) -> None:
         raise VclError("no", cure="say yes")
