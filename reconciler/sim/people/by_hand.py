@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.sim.guests.guests import Arrival, Guest, Life, end
-from reconciler.sim.guests.shelf import MemoryShelf
 from reconciler.sim.site.cluster import SimCluster
 
 STEP = 0.05
@@ -31,9 +30,9 @@ def migrate(
     held = replace(guest, pause=PauseReason.MIGRATION, tries=guest.tries + 1)
     arriving = replace(copy, pause=PauseReason.STARTING)
     later = cluster.world.schedule.call_later
-    put(cluster, source, held)
+    cluster.put(source, held)
     if target:
-        put(cluster, target, arriving)
+        cluster.put(target, arriving)
 
     def connect() -> None:
         """Its process is up there, and has the images open: libvirt calls the pause a migration's."""
@@ -42,7 +41,7 @@ def migrate(
             if cluster.site is not None and cluster.site.opens(target, copy):
                 give_up()
             else:
-                put(cluster, target, arriving := replace(copy, pause=PauseReason.MIGRATION))
+                cluster.put(target, arriving := replace(copy, pause=PauseReason.MIGRATION))
         later(takes, complete)
 
     def complete() -> None:
@@ -61,11 +60,11 @@ def migrate(
             _past_vcl(cluster, copy)
         if target:
             _let_run(cluster, target, arriving)
-        put(cluster, source, end(held, said))
+        cluster.put(source, end(held, said))
 
     def give_up() -> None:
         if target and _is_there(cluster, target, arriving):
-            put(cluster, target, end(arriving, ExitReason.DESTROYED))
+            cluster.put(target, end(arriving, ExitReason.DESTROYED))
 
     later(STEP, connect)
     return copy
@@ -85,7 +84,7 @@ def _past_vcl(cluster: SimCluster, guest: Guest) -> None:
 
 def _let_run(cluster: SimCluster, host: str, guest: Guest) -> None:
     now = next(it for it in cluster.guests(host) if it.incarnation == guest.incarnation)
-    put(cluster, host, replace(now, pause=PauseReason.NONE))
+    cluster.put(host, replace(now, pause=PauseReason.NONE))
 
 
 def resume(cluster: SimCluster, name: str, on: str = "") -> None:
@@ -96,15 +95,15 @@ def resume(cluster: SimCluster, name: str, on: str = "") -> None:
             cluster.world.say(f"virsh resume {name} on {host}")
             if guest.arrival is Arrival.COMPLETE:
                 _past_vcl(cluster, guest)
-            put(cluster, host, replace(guest, pause=PauseReason.NONE, arrival=Arrival.HERE))
+            cluster.put(host, replace(guest, pause=PauseReason.NONE, arrival=Arrival.HERE))
 
 
 def destroy(cluster: SimCluster, name: str, on: str = "") -> None:
     """`virsh destroy` on that host, or on every one that has the guest."""
     for host, guest in _alive(cluster, name):
         if on in ("", host):
-            cluster.ended_by_hand.add(guest.incarnation)
-            put(cluster, host, end(guest, ExitReason.DESTROYED))
+            cluster.excused.add(guest.incarnation)
+            cluster.put(host, end(guest, ExitReason.DESTROYED))
 
 
 def _alive(cluster: SimCluster, name: str) -> list[tuple[str, Guest]]:
@@ -119,17 +118,3 @@ def _original(cluster: SimCluster, name: str) -> list[tuple[str, Guest]]:
     if any(cluster.wire.job(cluster.hosts[host].node, name) for host, _ in found):
         return found
     return [(host, guest) for host, guest in found if guest.arrival is not Arrival.COMPLETE] or found
-
-
-def put(cluster: SimCluster, host: str, guest: Guest) -> None:
-    """It is so there, and the host's hypervisor tells the daemon that listens."""
-    cluster.world.node(host).memory.setdefault("guests", MemoryShelf()).change(guest)
-    loops = cluster.loops(host)
-    if loops is None:
-        return
-    dummy = loops.ports.controllers["dummy"]
-
-    async def look(_: object) -> None:
-        dummy.hypervisor.get(guest.name)  # type: ignore[attr-defined]
-
-    cluster.world.node(host).spawn(look)

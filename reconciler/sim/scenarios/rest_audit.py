@@ -108,7 +108,7 @@ class RestAudit:
 
     def _by_vcl(self, guest: Guest) -> bool:
         told = guest.exit in (ExitReason.SHUTDOWN, ExitReason.DESTROYED)
-        return told and guest.incarnation not in self._cluster.ended_by_hand
+        return told and guest.incarnation not in self._cluster.excused
 
     def _has_reason(self, host: str, guest: Guest) -> bool:
         names = [node for node, each in self._cluster.nodes.items() if each == host]

@@ -171,8 +171,8 @@ class SimCluster:
         self.hosts: dict[str, Host] = {}
         self.nodes: dict[str, str] = {}
         """By each name that a host has had, which one it is."""
-        self.ended_by_hand: set[str] = set()
-        """The incarnations of guests that people have destroyed."""
+        self.excused: set[str] = set()
+        """The incarnations of guests that people have destroyed, or that have ended or hung by themselves."""
         self.watchers: list[Callable[[str, str, bytes | None], None]] = []
         """Told of each `save`, before it happens."""
         self._parse = parse
@@ -358,6 +358,19 @@ class SimCluster:
             wire=(self.wire, host.node),
         )
         return SiteGuests(controller, self.site, ports.name) if self.site is not None else controller
+
+    def put(self, host: str, guest: Guest) -> None:
+        """It is so there, and the host's hypervisor tells the daemon that listens."""
+        self.world.node(host).memory.setdefault("guests", MemoryShelf()).change(guest)
+        loops = self.loops(host)
+        if loops is None:
+            return
+        dummy = loops.ports.controllers["dummy"]
+
+        async def look(_: object) -> None:
+            dummy.hypervisor.get(guest.name)  # type: ignore[attr-defined]
+
+        self.world.node(host).spawn(look)
 
     def _entry(self, ports: NodePorts, host: Host) -> Entry:
         return Entry(

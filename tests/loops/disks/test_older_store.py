@@ -84,7 +84,7 @@ def test_a_domain_that_never_ran_is_not_let_run_under_the_claim_of_an_older_star
         (guest,) = site.cluster.guests(home)
         for name in site.cluster.hosts:
             world.node(name).kill()
-        by_hand.put(site.cluster, home, replace(guest, pause=PauseReason.STARTING))
+        site.cluster.put(home, replace(guest, pause=PauseReason.STARTING))
         put_back(site.cluster, backup)
         (now,) = site.cluster.guests(home)
         assert (now.incarnation != guest.incarnation, now.pause) == (True, PauseReason.NONE)
@@ -119,7 +119,7 @@ def test_a_drain_does_not_migrate_a_guest_under_the_claim_of_an_earlier_run(paus
         world.run_for(30.0)
         (guest,) = cluster.guests(home)
         world.node(home).kill()
-        by_hand.put(cluster, home, replace(guest, pause=pause))
+        cluster.put(home, replace(guest, pause=pause))
         cluster.hosts[home].suffer(Faults(unavailable=("observe",)))
         put_back(cluster, backup)
         ask_of_node(cluster, "r1", NodeVerb.DRAIN, home)
@@ -451,6 +451,6 @@ def test_a_guest_goes_on_that_stood_still_for_a_snapshot_which_the_store_has_los
     people.runs("db", DB)
     home, backup = people.home("db"), people.world.storage.cluster.backup() if known else before
     (guest,) = (it for it in people.cluster.guests(home) if it.name == "db")
-    by_hand.put(people.cluster, home, replace(guest, frozen=True))
+    people.cluster.put(home, replace(guest, frozen=True))
     people.put_back(backup)
     assert (guest.incarnation, False) in [(it.incarnation, it.frozen) for it in people.cluster.guests(home)]

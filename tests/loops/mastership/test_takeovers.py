@@ -594,7 +594,7 @@ def test_a_vm_that_waits_for_another_of_its_name_says_so_though_it_is_on_no_node
     (guest,) = (guest for host in NODES for guest in people.cluster.guests(host))
     people.save("web", people_vm("web", ROOT, runStrategy="Halted"), wait=10.0)
     other = min(set(NODES) - {guest.node})
-    by_hand.put(people.cluster, other, replace(guest, node=other, uid="another", writable=()))
+    people.cluster.put(other, replace(guest, node=other, uid="another", writable=()))
     world.run_for(10.0)
     loops = people.cluster.loops("r1")
     if deleted:
@@ -622,7 +622,7 @@ def test_people_are_told_again_when_a_paused_second_copy_is_let_go_on(world: Wor
     (guest,) = (guest for host in NODES for guest in people.cluster.guests(host))
     other = min(set(NODES) - {guest.node})
     for pause in (PauseReason.USER, PauseReason.NONE):
-        by_hand.put(people.cluster, other, replace(guest, incarnation="copy", writable=(), pause=pause))
+        people.cluster.put(other, replace(guest, incarnation="copy", writable=(), pause=pause))
         world.run_for(60.0)
     events = [load(Event, item.value) for item in world.storage.cluster.list(keys.EVENTS).items]
     paused, running = sorted(event.message for event in events if event.reason == "RunsTwice")

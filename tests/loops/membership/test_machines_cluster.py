@@ -21,7 +21,6 @@ from reconciler.resources.membership import Member
 from reconciler.resources.records import Binding, Claim, Session, dump, load
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Life
-from reconciler.sim.people import by_hand
 from reconciler.sim.people.technicians import confirm_down
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
@@ -326,7 +325,7 @@ def test_a_start_that_a_host_began_under_another_name_is_not_waited_for_for_ever
     """By its mark it is another node's, as a guest is that somebody brings here."""
     (guest,) = site.cluster.guests("r3")
     begun = replace(guest, node="store1", incarnation="late", pause=PauseReason.STARTING)
-    by_hand.put(site.cluster, "r3", begun)
+    site.cluster.put("r3", begun)
     site.world.run_for(30.0)
     assert [it.incarnation for it in site.cluster.guests("r3")] == ["late"]
     site.until(lambda: [it.pause for it in site.cluster.guests("r3")] == [PauseReason.NONE], "web runs")

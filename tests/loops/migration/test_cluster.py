@@ -372,7 +372,7 @@ def test_another_guest_of_its_name_on_the_target_is_left_alone_and_ends_the_migr
     (guest,) = lab.cluster.guests(lab.source)
     other = replace(guest, node=lab.target, uid="another", writable=(), pause=PauseReason.USER)
     other = other if by_vcl else replace(other, made_by_vcl=False, node="", cluster_uid="")
-    by_hand.put(lab.cluster, lab.target, other)
+    lab.cluster.put(lab.target, other)
     lab.migrate()
     ended = lab.until_ended()
     assert ended.phase is MigrationPhase.FAILED
@@ -386,7 +386,7 @@ def test_its_old_definition_that_somebody_has_started_on_the_target_is_not_ended
 ) -> None:
     (guest,) = lab.cluster.guests(lab.source)
     theirs = replace(guest, made_by_vcl=False, node="", cluster_uid="", writable=(), pause=PauseReason.USER)
-    by_hand.put(lab.cluster, lab.target, theirs)
+    lab.cluster.put(lab.target, theirs)
     lab.migrate()
     ended = lab.until_ended()
     assert (ended.phase, ended.retry) == (MigrationPhase.FAILED, True), "a drain may try another target"
@@ -411,7 +411,7 @@ def test_an_order_to_end_the_copy_does_not_hit_what_is_started_by_hand_in_its_pl
     theirs = theirs if uuid == "same" else replace(theirs, uid=uuid)
     until_the_copy_is_to_be_ended(lab)
     by_hand.destroy(lab.cluster, "web", lab.target)
-    by_hand.put(lab.cluster, lab.target, theirs)
+    lab.cluster.put(lab.target, theirs)
     lab.answers(lab.target, Faults(unavailable=(fails,)))
     lab.world.run_for(5.0)
     lab.answers(lab.target, Faults())
@@ -451,7 +451,7 @@ def test_an_order_that_is_taken_back_while_the_hypervisor_is_asked_ends_no_copy(
 
 def test_a_host_that_cannot_tell_what_it_has_says_why(lab: Lab) -> None:
     (guest,) = lab.cluster.guests(lab.source)
-    by_hand.put(lab.cluster, lab.target, replace(guest, name="old", made_by_vcl=False, writable=()))
+    lab.cluster.put(lab.target, replace(guest, name="old", made_by_vcl=False, writable=()))
     lab.cluster.wire.unfit[lab.target] = "its UUID is taken"
     lab.migrate()
     lab.world.run_for(10.0)
@@ -468,7 +468,7 @@ def test_a_guest_that_has_left_is_not_resumed_while_another_of_its_name_has_take
     lab.migrate()
     left = lambda: all(each.life is Life.ENDED for each in lab.cluster.guests(lab.source))  # noqa: E731
     lab.world.run_until(left, 30.0, "it has left")
-    by_hand.put(lab.cluster, lab.source, replace(guest, uid="another", writable=()))
+    lab.cluster.put(lab.source, replace(guest, uid="another", writable=()))
     ended = lab.until_ended()
     assert ended.phase is MigrationPhase.FAILED
     assert ended.message == f"another domain has taken its place on node {lab.source}"
@@ -484,7 +484,7 @@ def test_what_is_started_by_hand_in_the_place_of_the_guest_is_not_migrated(lab: 
 
     def swap() -> None:
         by_hand.destroy(lab.cluster, "web", lab.source)
-        by_hand.put(lab.cluster, lab.source, theirs)
+        lab.cluster.put(lab.source, theirs)
 
     lab.on_reaching = lambda point: swap() if point == "migration:Open" else None
     lab.migrate()
@@ -617,7 +617,7 @@ def test_no_copy_runs_beside_one_that_a_person_has_taken_on_from_the_target(lab:
 def test_a_migration_that_never_began_does_not_resume_what_another_one_has_left_paused(lab: Lab) -> None:
     """That one was made by hand, and the guest may run where it went."""
     (guest,) = lab.cluster.guests(lab.source)
-    by_hand.put(lab.cluster, lab.source, replace(guest, pause=PauseReason.MIGRATION))
+    lab.cluster.put(lab.source, replace(guest, pause=PauseReason.MIGRATION))
     lab.world.run_for(5.0)
     ran: set[str] = set()
     lab.world.always(lambda: ran.update(lab.running()))

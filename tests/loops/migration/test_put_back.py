@@ -217,7 +217,7 @@ def test_the_old_call_does_not_resume_what_a_later_one_has_left_paused(lab: Lab)
     backup = saved(lab, in_phase(MigrationPhase.RESOLVING))
     move(lab, lab.source)
     (guest,) = (each for each in lab.cluster.guests(lab.source) if each.life is Life.ALIVE)
-    by_hand.put(lab.cluster, lab.source, replace(guest, pause=PauseReason.MIGRATION))
+    lab.cluster.put(lab.source, replace(guest, pause=PauseReason.MIGRATION))
     put_back(lab.cluster, backup, audits=lab.invariants)
     assert (lab.record().phase in ENDED, lab.running()) == (True, [])
 

@@ -13,7 +13,6 @@ from reconciler.resources.rebalancing import RebalanceScope
 from reconciler.resources.records import DiskClaim, dump
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import ALL, Faults
-from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.leftovers import leftovers
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_migrate, ask_to_rebalance
 from reconciler.sim.scenarios.writing import document
@@ -79,7 +78,7 @@ def test_a_word_to_a_guest_until_it_is_obeyed(site: Site, verb: Verb) -> None:
 
 def test_a_guest_whose_file_systems_stand_still(site: Site) -> None:
     (guest,) = site.cluster.guests(site.owner())
-    by_hand.put(site.cluster, site.owner(), replace(guest, frozen=True))
+    site.cluster.put(site.owner(), replace(guest, frozen=True))
     assert left(site) == [f"the file systems of web on {site.owner()} stand still"]
 
 
