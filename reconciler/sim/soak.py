@@ -41,6 +41,7 @@ from reconciler.sim.scenarios.scenario import readable
 from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, virtual_machine
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.site.moods import Monitors, Moods
 from reconciler.sim.site.ports import POOL_NAME, SiteFencer
 from reconciler.sim.world import Agenda, NodePorts, NotInTime, RandomFaults, SimulationError, World
 
@@ -67,6 +68,7 @@ KINDS = {
     "restores": "with --fencing: VMs are backed up, and restored",
     "operators": "with --fencing: disks are plugged, guests paused and restarted, all is shut down",
     "rules": "constraints, priorities, ranks and capacities change, and VMs are rebalanced",
+    "guests": "with --fencing: guests crash, hang and refuse things, and hypervisors take their time",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
@@ -99,6 +101,7 @@ class Plan:
     restores: bool = False
     operators: bool = False
     rules: bool = False
+    guests: bool = False
     ambushes: bool = False
 
     def __str__(self) -> str:
@@ -165,7 +168,9 @@ class _Run:
         self._site = SiteCeph(world) if plan.fencing else None
         self._cluster = SimCluster(world, names, parse, site=self._site, fencers=_fencers(self._site, people))
         self._invariants = Invariants(self._cluster, rest=True)
-        self._users = Users(self._cluster, self._invariants.files, plan.seed, disks=plan.disks)
+        self._users = Users(
+            self._cluster, self._invariants.files, plan.seed, disks=plan.disks, watchful=plan.guests
+        )
         self._technicians = Technicians(self._cluster, plan.seed)
         self._caretakers = Caretakers(self._cluster, plan.seed)
         self._operators = Operators(self._cluster, plan.seed)
@@ -209,6 +214,8 @@ class _Run:
             self._stewards.begin(agenda, plan.pace)
         if plan.stores:
             self._storekeepers.begin(agenda, plan.pace)
+        if plan.guests:
+            Moods(self._cluster, plan.seed).begin(agenda, plan.pace)
         if self._site is not None:
             Monitors(self._site, plan.seed).begin(agenda)
         ambushes = Ambushes(self._cluster, agenda, plan.seed)
@@ -345,36 +352,6 @@ def _fencers(
     if site is None or people is None:
         return None
     return lambda ports: (SiteFencer(site, ports.name), people(ports))
-
-
-class Monitors:
-    """Ceph's monitors have their days: they refuse commands, or answer none for a while."""
-
-    def __init__(self, site: SiteCeph, seed: int) -> None:
-        self._site = site
-        self._random = Random(f"{seed}/monitors")
-
-    def begin(self, agenda: Agenda) -> None:
-        """Trouble now and then; afterwards there is none."""
-        agenda.now_and_then(self._random, 20.0, self._act)
-        self._site.world.schedule.call_later(agenda.ends, self._refuse, 0)
-        self._site.world.schedule.call_later(agenda.ends, self._hang, False)
-
-    def _act(self) -> None:
-        world = self._site.world
-        if self._random.random() < 0.5:
-            self._refuse(commands := self._random.randrange(1, 4))
-            world.say(f"the monitors will refuse commands: {commands}")
-        else:
-            self._hang(True)
-            world.schedule.call_later(seconds := self._random.expovariate(1 / 6.0), self._hang, False)
-            world.say(f"the monitors answer nothing for {seconds:.1f} s")
-
-    def _refuse(self, commands: int) -> None:
-        self._site.blocklist.failures = commands
-
-    def _hang(self, hang: bool) -> None:
-        self._site.blocklist.hang = hang
 
 
 def _epoch(cluster: SimCluster) -> Epoch:

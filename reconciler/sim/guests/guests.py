@@ -68,11 +68,13 @@ class Faults:
     """What goes wrong: per guest (by name, or `*`), and per call ("observe", "create", ..., or `*`).
 
     `unavailable` calls fail at once; `hang` ones wait for their deadline first. Neither has any effect.
+    `lag`: in a simulated cluster, a call takes up to so many seconds to arrive, and its answer too (lag.py).
     """
 
     guests: Mapping[str, GuestFaults] = field(default_factory=dict)
     unavailable: tuple[str, ...] = ()
     hang: tuple[str, ...] = ()
+    lag: float = 0.0
 
     def of(self, name: str) -> GuestFaults:
         """The faults of the guest called `name`."""

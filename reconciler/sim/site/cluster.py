@@ -14,6 +14,7 @@ import contextlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from random import Random
 
 from reconciler.loops.assembly import Node as Loops
 from reconciler.loops.assembly import assemble
@@ -64,6 +65,7 @@ from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.disks import SimDisks, SimFiles
 from reconciler.sim.guests.guests import Faults, Guest
 from reconciler.sim.guests.hypervisor import DummyHypervisor
+from reconciler.sim.guests.lag import Lag
 from reconciler.sim.guests.shelf import MemoryShelf
 from reconciler.sim.guests.wire import GuestWire
 from reconciler.sim.manifests import (
@@ -357,7 +359,12 @@ class SimCluster:
             options=DummyOptions(cpus=16, memory=64 * GIB, devices=host.devices, processor=host.processor),
             wire=(self.wire, host.node),
         )
-        return SiteGuests(controller, self.site, ports.name) if self.site is not None else controller
+        if self.site is None:
+            return controller
+        guests = SiteGuests(controller, self.site, ports.name)
+        lag = Lag(host.hypervisor, Random(f"{self.world.seed}/{ports.name}/{self.world.now}"))
+        guests.lifecycle, guests.guest = lag.of(guests.lifecycle), lag.of(guests.guest)
+        return guests
 
     def put(self, host: str, guest: Guest) -> None:
         """It is so there, and the host's hypervisor tells the daemon that listens."""

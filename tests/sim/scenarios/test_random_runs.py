@@ -113,6 +113,11 @@ def test_accidents_in_the_middle_of_starts_and_hand_overs_break_nothing() -> Non
     assert soak(plan, parse).ambushes > 5
 
 
+def test_guests_that_misbehave_and_slow_hypervisors_break_nothing() -> None:
+    plan = Plan(seed=1, seconds=90.0, density=0.02, pace=0.7, fencing=True, moves=True, guests=True)
+    assert soak(plan, parse).writes > 0
+
+
 def test_disks_are_plugged_and_the_cluster_is_shut_down_among_faults() -> None:
     plan = Plan(seed=1, seconds=90.0, density=0.1, pace=1.0, fencing=True, moves=True, operators=True)
     assert soak(plan, parse).writes > 0
