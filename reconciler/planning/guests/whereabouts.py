@@ -189,8 +189,9 @@ def _on_ceph(stray: Stray) -> bool:
 
 
 def _twice(name: str, places: Mapping[str, str], owner: str = "") -> str:
-    """`places`: by node, the uid of what is there."""
-    record = f"; the record names {owner}" if owner else ""
+    """`places`: by node, the uid of what is there. Of `owner` only the record says so, and its daemon may be
+    off or busy."""
+    record = f"; the record names {owner}, which may have lost its guest and not said so yet" if owner else ""
     what, which, where = "it runs", "copy", sorted(places)
     if len(set(places.values()) - {""}) > 1:
         what, which, where = "different VMs of this name run", "one", [f"{n} ({places[n]})" for n in where]

@@ -85,7 +85,8 @@ def test_two_copies_are_a_persons_to_decide_and_an_arriving_one_is_none() -> Non
     arriving = find([vm], nodes(r2=said(11, stray()), r3=said(11, stray(runs=False))))
     assert (arriving.takeovers, arriving.twice, list(arriving.held)) == ((), {}, ["web"])
     owned = replace(vm, claim=Claim(node="r1", uid="u1"))
-    assert "the record names r1" in find([owned], nodes(r2=said(11, stray()))).twice["web"]
+    told = find([owned], nodes(r2=said(11, stray()))).twice["web"]
+    assert "the record names r1, which may have lost its guest" in told
 
 
 def test_a_paused_copy_beside_the_owners_is_named_and_an_arriving_one_is_not() -> None:
