@@ -68,7 +68,7 @@ KINDS = {
     "restores": "with --fencing: VMs are backed up, and restored",
     "operators": "with --fencing: disks are plugged, guests paused and restarted, all is shut down",
     "rules": "constraints, priorities, ranks and capacities change, and VMs are rebalanced",
-    "guests": "with --fencing: guests crash, hang and refuse things, and hypervisors take their time",
+    "guests": "with --fencing: guests crash, hang and refuse things, hypervisors and Ceph are slow",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""

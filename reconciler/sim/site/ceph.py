@@ -10,6 +10,7 @@ Invariant: what is recorded of a client outlives every daemon; a write arrives o
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from math import inf
@@ -103,6 +104,8 @@ class SiteCeph:
         """Images that were made of backups."""
         self.refusal_seconds = 0.0
         """How long a blocklisted host waits to be told so: each of its calls needs a new connection."""
+        self.lags: dict[str, float] = {}
+        """By host, up to how many seconds a call to a pool or to the monitors takes to arrive."""
         self.counters: dict[str, int] = {}
         """By the image's identity, what is in it."""
         self.arrived: list[Callable[[Arrival], None]] = []
@@ -120,6 +123,11 @@ class SiteCeph:
     def reaches(self, host: str) -> bool:
         """Whether its requests get an answer now: at its OSDs perhaps that it is blocklisted."""
         return self.world.storage.way(host) is Reach.OPEN
+
+    async def lag(self, host: str, timeout: float) -> None:
+        """Wait until a call of that host has arrived."""
+        if lag := self.lags.get(host):
+            await asyncio.sleep(min(lag, timeout) * self._random.random())
 
     def bars(self, host: str) -> bool:
         """Whether the OSDs refuse whatever comes from its addresses."""

@@ -26,7 +26,7 @@ LAGS = (0.02, 0.2, 0.2, 1.0, 4.0, 15.0)
 
 
 class Moods:
-    """Guests end, hang and refuse things, and hypervisors take their time."""
+    """Guests end, hang and refuse things, and hypervisors and Ceph take their time."""
 
     def __init__(self, cluster: SimCluster, seed: int) -> None:
         self._cluster = cluster
@@ -40,6 +40,7 @@ class Moods:
         agenda.now_and_then(self._random, 4 * pace, self._strike)
         agenda.now_and_then(self._random, 10 * pace, self._misbehave)
         agenda.now_and_then(self._random, 10 * pace, self._lag)
+        agenda.now_and_then(self._random, 10 * pace, self._lag_of_ceph)
 
     def _running(self, host: str) -> list[Guest]:
         return [it for it in self._cluster.guests(host) if it.life is Life.ALIVE]
@@ -64,12 +65,24 @@ class Moods:
         lag = self._random.choice(LAGS)
         self._for_a_while(self._any_host(), f"calls take up to {2 * lag:g} s", lag=lag)
 
+    def _lag_of_ceph(self) -> None:
+        assert self._cluster.site is not None
+        lags, host, lag = self._cluster.site.lags, self._any_host(), self._random.choice(LAGS)
+        lags[host] = lag
+        self._world.schedule.call_later(
+            self._lasts(host, f"calls to Ceph take up to {lag:g} s"), lags.pop, host, 0
+        )
+
+    def _lasts(self, host: str, what: str) -> float:
+        seconds = min(self._random.expovariate(1 / 15.0), self._ends - self._world.now)
+        self._world.say(f"on {host}, for {seconds:.1f} s: {what}")
+        return seconds
+
     def _any_host(self) -> str:
         return self._random.choice(sorted(self._cluster.hosts))
 
     def _for_a_while(self, host: str, what: str, **faults: object) -> None:
-        seconds = min(self._random.expovariate(1 / 15.0), self._ends - self._world.now)
-        self._world.say(f"on {host}, for {seconds:.1f} s: {what}")
+        seconds = self._lasts(host, what)
         self._suffer(host, faults)
         self._world.schedule.call_later(
             seconds, self._suffer, host, {it: getattr(Faults(), it) for it in faults}

@@ -56,6 +56,7 @@ class SiteRbd(SimRbd):
         self._host = host
 
     async def _answers(self, timeout: float) -> None:
+        await self._site.lag(self._host, timeout)
         if not self._site.reaches(self._host):
             await asyncio.sleep(timeout)
             raise PoolUnavailable(f"the Ceph pool {self.pool} did not answer within {timeout:g} s")
@@ -117,6 +118,7 @@ class SiteFencer(SimCephFencer):
         return replace(order, clients=tuple(sorted({*order.clients, *seen})))
 
     async def _answer(self, timeout: float) -> None:
+        await self._site.lag(self._host, timeout)
         if not self._site.reaches(self._host):
             await asyncio.sleep(timeout)
             raise FenceFailed(f"the monitors did not answer within {timeout:g} s")

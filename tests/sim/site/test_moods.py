@@ -22,6 +22,12 @@ def site() -> Iterator[Site]:
         yield Site(world).started()
 
 
+def test_a_start_waits_for_a_slow_ceph(site: Site) -> None:
+    site.ceph.lags = dict.fromkeys(site.cluster.hosts, 4.0)
+    site.cluster.save("r1", "db.yaml", virtual_machine("db", disk="1Gi"))
+    assert site.world.run_until(lambda: running(site.cluster, "db"), 60.0, "it runs") > 4.0
+
+
 def test_vcl_meets_each_kind_of_trouble_and_all_guests_run_in_the_end(site: Site) -> None:
     vms, agenda = ("a", "b", "c", "d", "e"), Agenda(300.0)
     for vm in vms:
@@ -31,6 +37,7 @@ def test_vcl_meets_each_kind_of_trouble_and_all_guests_run_in_the_end(site: Site
     agenda.play(site.world.schedule)
     site.world.run_for(agenda.ends + 0.001)
     assert all(host.faults == Faults() for host in site.cluster.hosts.values())
+    assert site.ceph.lags == {}
     said = ("its QEMU process died", "kernel panicked", "ended by itself", "guest hangs", "told to fail")
     assert [words for words in (*said, "did not answer") if not site.world.log.said(words)] == []
     site.world.run_until(lambda: all(running(site.cluster, vm) for vm in vms), 120.0, "all run")
