@@ -262,11 +262,12 @@ class Claim:
     `disks`: the `disk/` keys held with this claim, without the prefix: of images, and of devices of the host.
     `start`, `restart`, `reset`, `resume`: the ids of the requests that this run already honours. `paused`:
     vcl suspended it.
-    `exit`: how the last run ended (an ExitReason), on an emptied claim; `purged`: its images are trashed.
+    `exit`: how the last run ended (an ExitReason), on an emptied claim; None when the guest was asked to
+    power off, and did. `purged`: its images are trashed.
     `former_disks`: the `disks` of a run that may go on on another host.
     `controller`: who has, or is to have, the domain, whatever the spec says by now.
     `migration`: it is the claim of two nodes while one is under way. `plugging`: a disk comes or goes.
-    `cut_short`: a shutdown of the cluster has told this run to end: that is no end of the guest's own.
+    `cut_short`: this run is told to end, and is to go on elsewhere or later: no end of the guest's own.
     `stilled`: the guest's file systems were told to stand still for a snapshot, and may do so yet.
     `machine`: the machine id of the owner's host, empty in records of versions that did not note it: what
     another machine of the same name says of the domain is no proof (SAFETY rule 24).

@@ -189,8 +189,7 @@ def _present(view: VmView, domain: Observed) -> Decision:
         # Before anything is asked of it: with file systems that stand still it cannot even power off.
         return Decision(step=Step.THAW, phase=Phase.RUNNING, message="its file systems go on")
     if view.seen.cut_short and not claim.cut_short and not never_ran(domain):
-        # For whoever sees its end: that may come after the cluster was started again, or after a new daemon.
-        return Decision(step=Step.CUT_SHORT, phase=Phase.STOPPING, message="it is told to end")
+        return _cut_short("it is told to end")
     if view.wanted.shut_down and domain.pause_reason is PauseReason.ISOLATED:
         note = "contact is back: it goes on, so that it can power off"
         return Decision(step=Step.RESUME, phase=Phase.STOPPING, message=note)
@@ -204,6 +203,8 @@ def _present(view: VmView, domain: Observed) -> Decision:
         # First it holds what it writes to. If that fails, its claim goes on with the images that it has.
         return Decision(step=Step.ADOPT, phase=Phase.RUNNING, message="its record is of an earlier run")
     if not view.runs_here:
+        if is_interrupted(view) and not (claim.cut_short or never_ran(domain) or view.here.unlearnt):
+            return _cut_short(view.stop_reason)
         return _stop(view, domain, view.stop_reason)
     if view.wanted.intent.restart and view.wanted.intent.restart != claim.restart and not never_ran(domain):
         return _stop(view, domain, "restart asked for")
@@ -216,6 +217,11 @@ def _present(view: VmView, domain: Observed) -> Decision:
 
 def _destroy(phase: Phase, message: str) -> Decision:
     return Decision(step=Step.DESTROY, phase=phase, message=message)
+
+
+def _cut_short(message: str) -> Decision:
+    """For whoever sees its end: that may come when the reason is over, or after a new daemon."""
+    return Decision(step=Step.CUT_SHORT, phase=Phase.STOPPING, message=message)
 
 
 def never_ran(domain: Observed) -> bool:
@@ -317,6 +323,11 @@ def leaves(view: VmView) -> bool:
     """Whether it is to run, and not here: an end of its run here is none of the guest's own."""
     wished = view.wanted.desired is not None and view.wanted.desired.wish is Wish.RUN
     return wished and (bool(view.wanted.leaving) or not view.bound_here)
+
+
+def is_interrupted(view: VmView) -> bool:
+    """Whether its run is to end here, and to go on elsewhere or later."""
+    return leaves(view) or (view.wanted.desired is not None and view.wanted.desired.passing)
 
 
 def _left_by_migration(domain: Observed, claim: Claim | None) -> bool:

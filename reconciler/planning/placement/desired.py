@@ -23,11 +23,13 @@ class Wish(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Desired:
-    """`reason` is for people. `force`: a stop must not wait for the guest."""
+    """`reason` is for people. `force`: a stop must not wait for the guest. `passing`: when the reason for
+    the stop is over, it goes on as if it had never been stopped."""
 
     wish: Wish
     reason: str
     force: bool = False
+    passing: bool = False
 
 
 def desired(
@@ -45,12 +47,13 @@ def desired(
     if record.metadata.deletion_timestamp:
         force = intent.run == "Stop" and intent.force
         if record.kept_until:
-            return Desired(wish=Wish.STOP, reason=kept_words(record), force=force)
+            return Desired(wish=Wish.STOP, reason=kept_words(record), force=force, passing=True)
         return Desired(wish=Wish.DELETED, reason="its manifest was deleted", force=force)
     if not power_on:
         return Desired(
             wish=Wish.STOP,
             reason="the cluster's power is Off: `vcl cluster start`, or `power: On` in its manifest",
+            passing=True,
         )
     if intent.run == "Stop":
         return Desired(

@@ -223,7 +223,9 @@ def test_a_guest_whose_claim_is_of_an_earlier_run_is_recorded_as_it_runs(claim: 
     assert decide(view(claim=claim, observed=domain())).step is Step.ADOPT
     failed = Memory(failed=Step.ADOPT, retry_at=200.0)
     assert decide(view(claim=claim, observed=domain(), memory=failed)).step is Step.COMMIT
-    assert decide(view(claim=claim, observed=domain(), memory=failed, binding=None)).step is Step.SHUTDOWN
+    unbound = view(claim=claim, observed=domain(), memory=failed, binding=None)
+    assert decide(unbound).step is Step.CUT_SHORT
+    assert decide(replace(unbound, claim=replace(claim, cut_short=True))).step is Step.SHUTDOWN
 
 
 def test_a_run_begins_only_when_the_master_has_judged_what_it_needs_now() -> None:

@@ -20,12 +20,12 @@ from reconciler.loops.guests.steps.taking_over import take_over
 from reconciler.loops.guests.steps.tpms import Tpms
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.migration.resuming import GuestClocks, positively_foreign, still_ours
-from reconciler.planning.guests.lifecycle import leaves, never_ran
+from reconciler.planning.guests.lifecycle import is_interrupted, never_ran
 from reconciler.planning.guests.view import Decision, Step
 from reconciler.planning.guests.whereabouts import MAY_GO_ON
 from reconciler.ports.controller import GuestFreezer, Resetter
 from reconciler.resources import keys
-from reconciler.resources.domains import DomainPhase, Gone, Observed, PauseReason
+from reconciler.resources.domains import DomainPhase, ExitReason, Gone, Observed, PauseReason
 from reconciler.resources.errors import ControllerUnavailable
 from reconciler.resources.images import is_network_client
 from reconciler.resources.kinds import Kind
@@ -255,10 +255,10 @@ class Actions:
         assert isinstance(gone, Gone)
         ran = claim.phase is ClaimPhase.RUNNING
         exit = str(gone.exit) if ran else claim.exit
-        # A run that goes on elsewhere, or when the cluster starts again, is not over: as it ends here it says
-        # nothing about the next one.
+        # A run that goes on elsewhere, or later, is not over: as it ends here it says nothing about the next.
         cut_short = claim.cut_short or job.view.seen.cut_short
-        over = ran and not (cut_short or leaves(job.view)) and self._context.views.power_on()
+        over = ran and not (cut_short or is_interrupted(job.view))
+        asked = ran and (job.state.killed or not over or not job.view.runs_here)
         job.state.killed = job.state.killed or cut_short
         # A local process is proven gone with its domain; a network client may linger (SAFETY rule 8).
         lingering = {c for c in (*claim.former_clients, *claim.clients) if is_network_client(c)}
@@ -269,7 +269,7 @@ class Actions:
             generation=claim.generation,
             start=claim.start if over else None,
             restart=claim.restart,
-            exit=exit if over or not ran or exit in MAY_GO_ON else None,
+            exit=None if asked and exit == ExitReason.SHUTDOWN else exit,
             purged=claim.purged,
         )
         freed = tuple(keys.disk(identity) for identity in claim.disks)
