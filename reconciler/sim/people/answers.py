@@ -16,6 +16,7 @@ from reconciler.resources.status import MasterStatus, VmNodeStatus
 from reconciler.sim.guests.guests import Arrival, Life
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.expect import running, stored, wanted
+from reconciler.sim.scenarios.rest_audit import BY_ITSELF
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_unlock
 from reconciler.sim.site.cluster import SimCluster
 
@@ -70,6 +71,8 @@ class Answers:
             self._save(vm, {})
         elif f"`vcl retry {vm}`" in status.message:
             ask_of_vm(cluster, first, Verb.RETRY, vm)
+        elif BY_ITSELF in status.message:
+            ask_of_vm(cluster, first, Verb.START, vm)
         elif f"`virsh resume {vm}`" in status.message:
             by_hand.resume(cluster, vm)
 

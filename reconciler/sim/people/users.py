@@ -27,7 +27,7 @@ TEMPLATE = "golden"
 
 class Users:
     """`disks`: they call disks and pools otherwise now and then; `watchful`: they have guests restarted
-    that hang."""
+    that hang, and leave some off that power themselves off."""
 
     def __init__(
         self, cluster: SimCluster, files: Ancestry, seed: int, *, disks: bool, watchful: bool = False
@@ -37,7 +37,7 @@ class Users:
         self._cluster = cluster
         self._files = files
         self._renames = disks
-        self._watch = {"liveness": "{periodSeconds: 2, timeoutSeconds: 1}"} if watchful else {}
+        self._watchful = watchful
         self._random = Random(f"{seed}/users")
         self._serial = 0
         self._emptied: list[tuple[str, bytes, bytes]] = []
@@ -78,7 +78,9 @@ class Users:
             disk["called"] = self._random.choice(("root", "root", "root", "system"))
             disk["pool"] = self._random.choice((POOL_NAME, POOL_NAME, OTHER_NAME, OTHER_POOL, ""))
             disk |= {"source": TEMPLATE} if self._random.random() < 0.2 else {}
-        return virtual_machine(vm, note=f"number {self._serial}", memory=memory, **self._watch, **disk)
+        more = {"liveness": "{periodSeconds: 2, timeoutSeconds: 1}"} if self._watchful else {}
+        more |= {"runStrategy": "RerunOnFailure"} if self._watchful and vm in VMS[::2] else {}
+        return virtual_machine(vm, note=f"number {self._serial}", memory=memory, **more, **disk)
 
     def _say_disk(self, vm: str, disk: Mapping[str, str]) -> None:
         """They answer which image is meant."""

@@ -1,4 +1,4 @@
-"""Whether vcl ends or moves a guest for nothing.
+"""Whether vcl ends or moves a guest for nothing, or leaves one off that it has ended itself.
 
 It knows the reasons that a random run gives, not all that there are. For an end: the VM is deleted or told to
 stop or, once, to restart; a manifest has it off, or lets another VM take its place; or its node is fenced,
@@ -27,6 +27,7 @@ LATE = 30.0
 """Seconds for which a reason counts after its end."""
 OF_VMS, OF_NODES = keys.intent(Kind.VIRTUAL_MACHINE, ""), keys.intent(Kind.NODE, "")
 NODES, SETTINGS = keys.spec(Kind.NODE, ""), keys.spec(Kind.CLUSTER, "")
+STATUS, BY_ITSELF = keys.node_status(Kind.VIRTUAL_MACHINE, ""), "the guest powered itself off"
 SOURCES = (SPECS, NODES, SETTINGS, OF_VMS, OF_NODES, keys.FENCES, keys.REBALANCE)
 
 
@@ -39,6 +40,8 @@ class RestAudit:
         self._read = read
         self._running: set[tuple[str, str]] = set()
         """By host and incarnation."""
+        self._told: set[str] = set()
+        """The VMs whose last guest vcl has ended."""
         self._moves: set[str] = set()
         self._living: set[str] = set()
         self._standing: set[str] = set()
@@ -85,6 +88,9 @@ class RestAudit:
             self.begin_anew()
         by_master = any(compare.key == keys.EPOCH for compare in txn.compares)
         for put in txn.puts:
+            vm, older = put.key.removeprefix(STATUS), self._cluster.world.storage.times_put_back
+            if vm in self._told and BY_ITSELF.encode() in put.value and not older:
+                self.broken.append(f"vm {vm} was ended by vcl, and is left off as if by itself")
             if put.key.startswith(keys.MIGRATIONS) and put.key not in self._moves:
                 self._moves.add(put.key)
                 move = load(MigrationRecord, put.value)
@@ -103,7 +109,11 @@ class RestAudit:
                     self._running.add(run)
                 elif guest.life is Life.ENDED and run in self._running:
                     self._running.remove(run)
-                    if self._by_vcl(guest) and not self._has_reason(host, guest):
+                    if not self._by_vcl(guest):
+                        self._told.discard(guest.name)
+                        continue
+                    self._told.add(guest.name)
+                    if not self._has_reason(host, guest):
                         self.broken.append(f"vm {guest.name} was ended on {host} for nothing")
 
     def _by_vcl(self, guest: Guest) -> bool:

@@ -7,13 +7,14 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.loops.guests.steps import actions
 from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.loops.store import views
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.guests.view import VmView
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources.rebalancing import RebalanceScope
-from reconciler.resources.records import NodeIntent
+from reconciler.resources.records import Claim, NodeIntent
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.rest_audit import LATE
@@ -66,6 +67,15 @@ def moves(people: People, source: str) -> None:
 def test_a_person_may_end_a_guest(people: People, end) -> None:
     end(people)
     people.runs("web")
+
+
+def test_a_guest_that_vcl_has_ended_is_not_left_off_as_if_by_itself(people: People, monkeypatch) -> None:
+    people.save("web", vm("web", ROOT, runStrategy="RerunOnFailure"))
+    monkeypatch.setattr(actions, "Claim", lambda **fields: Claim(**fields | {"exit": "Shutdown"}))
+    people.save("cluster", cluster_text(more='power: "Off"').decode())
+    people.runs("web")
+    with pytest.raises(InvariantBroken, match="vm web was ended by vcl, and is left off"):
+        people.save("cluster", cluster_text().decode())
 
 
 def test_a_host_that_alone_does_not_reach_the_store_may_end_its_guests(people: People) -> None:
