@@ -44,8 +44,8 @@ MASTERS = (keys.BINDINGS, keys.MASTER_STATUS)
 """What only the master writes."""
 SPINS, WINDOW = 100, 10.0
 """A node that says the same so often within so many seconds does not pause between its tries."""
-ERROR = re.compile(r"ERROR (?!\S+takeovers:|\S+ this daemon waits)")
-"""But for the calls for a person: a guest beside the one of the record, and a daemon that is not let in."""
+ERROR = re.compile(r"ERROR (?!\S+takeovers:|\S+ this daemon waits|.*No space left)")
+"""But for what people must mend: a guest beside the record's, a daemon that is not let in, a full disk."""
 FIGURES = re.compile(r"(?<=[ (])[\d.]+(?= )")
 
 
