@@ -128,15 +128,15 @@ def note_exit(context: NodeContext, name: str, state: VmState, gone: Gone | None
 
 
 def note_reboot(name: str, state: VmState, wanted: bool) -> None:
-    """A run has ended with its host, which has booted since: that is no failure of the VM's, and it is
-    started again at once."""
+    """A run has ended with its host, which has booted since: that is no failure of the VM's, and the next
+    start does not wait."""
     state.running_since = None
     state.start_time = None
     state.killed = False
     state.memory = Memory()
     if wanted:
         state.restarts += 1
-        log.info("vm %s: it ended when its host did; starting it again", name)
+        log.info("vm %s: it ended when its host did", name)
 
 
 def note_stable(context: NodeContext, name: str, state: VmState) -> None:

@@ -102,6 +102,19 @@ def test_one_that_has_powered_itself_off_stays_off_whatever_comes_and_goes(site:
     assert not running(site.cluster, "db")
 
 
+@pytest.mark.parametrize(
+    ("strategy", "is_back", "runs"),
+    [("RerunOnFailure", True, True), ("Manual", True, False), ("Manual", False, True)],
+)
+def test_when_its_host_dies(site: Site, strategy: str, is_back: bool, runs: bool) -> None:
+    db = Db(site, strategy)
+    site.world.node(db.home).power_off()
+    if is_back:
+        site.world.node(db.home).power_on()
+    site.world.run_for(60.0)
+    assert db.runs_anew() is runs
+
+
 def test_that_it_had_to_be_ended_by_force_is_kept_for_the_worth_of_a_snapshot(site: Site) -> None:
     db = Db(site, "Always")
     db.suffer(GuestFaults(refuses_shutdown=True))
