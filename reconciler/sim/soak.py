@@ -296,7 +296,7 @@ class _Run:
         found = {path: names for path, names in differing(cluster).items() if path != IMAGE_FILE}
         if found:
             return "; ".join(f"{path} differs on {' '.join(names)}" for path, names in found.items())
-        return self._vm_trouble(epoch.holder) or self._stewards.at_work
+        return self._vm_trouble(epoch.holder) or (self._stewards.at_work if self._plan.rules else "")
 
     def _vm_trouble(self, master: str) -> str:
         loops = self._cluster.loops(master)

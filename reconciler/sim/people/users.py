@@ -79,8 +79,10 @@ class Users:
             disk["pool"] = self._random.choice((POOL_NAME, POOL_NAME, OTHER_NAME, OTHER_POOL, ""))
             disk |= {"source": TEMPLATE} if self._random.random() < 0.2 else {}
         more = {"liveness": "{periodSeconds: 2, timeoutSeconds: 1}"} if self._watchful else {}
-        more |= {"runStrategy": "RerunOnFailure"} if self._watchful and vm in VMS[::2] else {}
-        return virtual_machine(vm, note=f"number {self._serial}", memory=memory, **more, **disk)
+        text = virtual_machine(vm, note=f"number {self._serial}", memory=memory, **more, **disk)
+        if self._watchful and vm in VMS[::2]:  # in the line that stewards replace
+            return text.replace(b"spec:\n", b"spec:\n  runStrategy: RerunOnFailure\n")
+        return text
 
     def _say_disk(self, vm: str, disk: Mapping[str, str]) -> None:
         """They answer which image is meant."""
