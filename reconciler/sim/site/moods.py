@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from random import Random
 
 from reconciler.resources.domains import ExitReason, PauseReason
-from reconciler.sim.guests.guests import ALL, Faults, Guest, GuestFaults, Life, end, suspend
+from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, end, suspend
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import Agenda
@@ -23,13 +25,16 @@ WAYS = {
 }
 """Of the guests of a host, for a while."""
 LAGS = (0.02, 0.2, 0.2, 1.0, 4.0, 15.0)
+Change = Callable[[Faults], Faults]
 
 
 class Moods:
     """Guests end, hang and refuse things, and hypervisors and Ceph take their time."""
 
     def __init__(self, cluster: SimCluster, seed: int) -> None:
+        assert cluster.site is not None
         self._cluster = cluster
+        self._site = cluster.site
         self._world = cluster.world
         self._random = Random(f"{seed}/moods")
         self._ends = 0.0
@@ -42,12 +47,9 @@ class Moods:
         agenda.now_and_then(self._random, 10 * pace, self._lag)
         agenda.now_and_then(self._random, 10 * pace, self._lag_of_ceph)
 
-    def _running(self, host: str) -> list[Guest]:
-        return [it for it in self._cluster.guests(host) if it.life is Life.ALIVE]
-
     def _strike(self) -> None:
         host, how = self._any_host(), self._random.choice((*ENDS, None))
-        if not (running := [it for it in self._running(host) if it.pause is PauseReason.NONE]):
+        if not (running := [it for it in self._site.living(host) if it.pause is PauseReason.NONE]):
             return
         guest = self._random.choice(running)
         self._world.say(f"{guest.name} on {host}: {how or 'an I/O error'}")
@@ -58,16 +60,22 @@ class Moods:
     def _misbehave(self) -> None:
         host, way = self._any_host(), self._random.choice(sorted(WAYS))
         if way == "hang":
-            self._cluster.excused.update(guest.incarnation for guest in self._running(host))
-        self._for_a_while(host, f"guests {way}", guests={ALL: WAYS[way]})
+            self._cluster.excused.update(guest.incarnation for guest in self._site.living(host))
+        self._for_a_while(
+            host, f"guests {way}", partial(replace, guests={ALL: WAYS[way]}), partial(replace, guests={})
+        )
 
     def _lag(self) -> None:
         lag = self._random.choice(LAGS)
-        self._for_a_while(self._any_host(), f"calls take up to {2 * lag:g} s", lag=lag)
+        self._for_a_while(
+            self._any_host(),
+            f"calls take up to {2 * lag:g} s",
+            partial(replace, lag=lag),
+            partial(replace, lag=0.0),
+        )
 
     def _lag_of_ceph(self) -> None:
-        assert self._cluster.site is not None
-        lags, host, lag = self._cluster.site.lags, self._any_host(), self._random.choice(LAGS)
+        lags, host, lag = self._site.lags, self._any_host(), self._random.choice(LAGS)
         lags[host] = lag
         self._world.schedule.call_later(
             self._lasts(host, f"calls to Ceph take up to {lag:g} s"), lags.pop, host, 0
@@ -81,16 +89,10 @@ class Moods:
     def _any_host(self) -> str:
         return self._random.choice(sorted(self._cluster.hosts))
 
-    def _for_a_while(self, host: str, what: str, **faults: object) -> None:
-        seconds = self._lasts(host, what)
-        self._suffer(host, faults)
-        self._world.schedule.call_later(
-            seconds, self._suffer, host, {it: getattr(Faults(), it) for it in faults}
-        )
-
-    def _suffer(self, host: str, faults: dict[str, object]) -> None:
-        there = self._cluster.hosts[host]
-        there.suffer(replace(there.faults, **faults))  # type: ignore[arg-type]
+    def _for_a_while(self, host: str, what: str, begin: Change, over: Change) -> None:
+        there, seconds = self._cluster.hosts[host], self._lasts(host, what)
+        there.suffer(begin(there.faults))
+        self._world.schedule.call_later(seconds, lambda: there.suffer(over(there.faults)))
 
 
 class Monitors:
