@@ -31,7 +31,8 @@ from reconciler.resources.rebalancing import RebalanceScope
 from reconciler.sim.guests.guests import GuestFaults
 from reconciler.sim.guests.wire import Stage
 from reconciler.sim.scenarios.writing import manifest
-from reconciler.sim.site.cluster import Release, SimCluster
+from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.site.hosts import Release
 from reconciler.sim.world import VERBS, BadScript, NodePorts
 
 Words = Sequence[str]

@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 from random import Random
 
@@ -46,15 +46,12 @@ from reconciler.planning.fencing.homecoming import (
     way_in,
 )
 from reconciler.planning.manifests.parsed import ParseFile
-from reconciler.planning.membership.schema import KNOWN_SCHEMAS
-from reconciler.planning.membership.store_memory import Seen
 from reconciler.planning.timers import Timers
 from reconciler.ports.controller import Controller
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.fencer import Fencer
 from reconciler.ports.osds import Osds
 from reconciler.resources import keys
-from reconciler.resources.devices import PciDevice
 from reconciler.resources.errors import HostFenced, InvalidInput, StoreError
 from reconciler.resources.infrastructure import StoragePoolSpec
 from reconciler.resources.membership import MESH_PORT, Member, NodeHealth
@@ -63,19 +60,17 @@ from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.backup_runner import SimBackups
 from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.disks import SimDisks, SimFiles
-from reconciler.sim.guests.guests import Faults, Guest
+from reconciler.sim.guests.guests import Guest
 from reconciler.sim.guests.hypervisor import DummyHypervisor
 from reconciler.sim.guests.lag import Lag
 from reconciler.sim.guests.shelf import MemoryShelf
 from reconciler.sim.guests.wire import GuestWire
 from reconciler.sim.manifests import (
-    MemoryBaseStore,
     MemoryManifestDirectory,
-    MemoryStatusSink,
-    MemoryStoppedList,
 )
-from reconciler.sim.power import MemoryOrderBook, SimFlags, SimSwitch
+from reconciler.sim.power import SimFlags, SimSwitch
 from reconciler.sim.site.ceph import SiteCeph
+from reconciler.sim.site.hosts import Host
 from reconciler.sim.site.lobby import WaitingRoom
 from reconciler.sim.site.ports import POOL_NAME, POOL_SPEC, SiteFencer, SiteGuests, SiteRbd
 from reconciler.sim.site.wire import site_of
@@ -85,54 +80,6 @@ from reconciler.sim.world.links.transport import SimTransport
 SWITCH_SECONDS = 2.0
 GIB = 1 << 30
 _Entered = tuple[Begun, Trust, StoreCache]
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Release:
-    """Which daemon is installed on a host."""
-
-    version: str = "sim"
-    schemas: tuple[int, int] = KNOWN_SCHEMAS
-
-
-@dataclass(slots=True)
-class Host:
-    """What a host keeps when its daemon ends. `refused`: why the last daemon did not start. `node`: what its
-    daemon is called from its next start on; `machine_id`: hosts that were cloned have the same."""
-
-    rank: int
-    node: str
-    machine_id: str
-    directory: MemoryManifestDirectory
-    faults: Faults = field(default_factory=Faults)
-    """What goes wrong with guests on it, from its next start on; see `suffer`."""
-    devices: tuple[PciDevice, ...] = ()
-    """Those that its guests can have, from its next start on."""
-    processor: str = ""
-    """As of DummyOptions, from its next start on."""
-    release: Release = field(default_factory=Release)
-    bases: MemoryBaseStore = field(default_factory=MemoryBaseStore)
-    stopped: MemoryStoppedList = field(default_factory=MemoryStoppedList)
-    status: MemoryStatusSink = field(default_factory=MemoryStatusSink)
-    seen: Seen | None = None
-    last_run: LastRun | None = None
-    orders: MemoryOrderBook = field(default_factory=MemoryOrderBook)
-    tpms: dict[str, Mapping[str, bytes]] = field(default_factory=dict)
-    """What the TPMs of guests remembered when these last ran on it."""
-    files: SimFiles = field(default_factory=SimFiles)
-    """Those that no other host sees; what all hosts share is mounted there."""
-    running: Loops | None = None
-    refused: str = ""
-    accepts: bool = False
-    """Its next daemon is started with `--accept-store`."""
-    hypervisor: DummyHypervisor | None = None
-    """That of its last daemon, also of one that waits for the store."""
-
-    def suffer(self, faults: Faults) -> None:
-        """These from now on, for the daemon that runs and for later ones."""
-        self.faults = faults
-        if self.hypervisor is not None:
-            self.hypervisor.faults = faults
 
 
 class SimCluster:
