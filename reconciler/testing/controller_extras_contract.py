@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -322,6 +323,26 @@ class ControllerExtrasContract(ControllerHooks):
             await controller.guest.ping(request.name, timeout=1.0)
         with pytest.raises(NotFound):
             await controller.guest.ping("contract-absent", timeout=1.0)
+
+    async def test_the_silence_of_a_reset_guest_is_that_of_another_boot(
+        self, controller: Controller, domains: Domains
+    ) -> None:
+        guest, lifecycle = controller.guest, controller.lifecycle
+        if guest is None or not isinstance(guest, GuestPinger) or not isinstance(lifecycle, Resetter):
+            return
+        request = self.request()
+        await domains.start(request)
+        await domains.resume(request.name)
+        first = await guest.ping(request.name, timeout=1.0)
+        assert (await guest.ping(request.name, timeout=1.0)).boot == first.boot
+        await lifecycle.reset(request.name, timeout=self.patience)
+
+        async def is_another() -> bool | None:
+            with suppress(ControllerUnavailable):  # the hypervisor tells of the reset meanwhile
+                return (await guest.ping(request.name, timeout=1.0)).boot != first.boot or None
+            return None
+
+        await domains.eventually(is_another)
 
     async def test_a_guest_that_cannot_answer_is_never_said_to_be_frozen_or_thawed(
         self, controller: Controller, domains: Domains

@@ -65,18 +65,28 @@ class DummyGuest:
     async def ping(self, name: str, *, timeout: float) -> AgentPing:
         """See GuestPinger."""
         await self._hypervisor.gate("ping", timeout)
-        guest = self._hypervisor.get(name)
-        if guest is None or guest.life is not Life.ALIVE:
-            raise NotFound(f"there is no domain '{name}'")
-        if not guest.agent or guest.pause is not PauseReason.NONE:
-            raise ControllerUnavailable(f"'{name}' is paused, or has no channel for an agent")
+        guest = self._with_agent(name)
         alive = bool(guest.observed(self._hypervisor.now()).agent_connected)
         hangs = self._hypervisor.faults.of(name).hangs_after
         if hangs is not None and guest.booted is not None:
             alive = alive and self._hypervisor.now() < guest.booted + hangs
         if not alive:
             await asyncio.sleep(timeout)
-        return AgentPing(answered=alive, boot=guest.incarnation)
+            if _boot(self._with_agent(name)) != _boot(guest):
+                raise ControllerUnavailable(f"'{name}' was rebooted while its agent was asked")
+        return AgentPing(answered=alive, boot=_boot(guest))
+
+    def _with_agent(self, name: str) -> Guest:
+        guest = self._hypervisor.get(name)
+        if guest is None or guest.life is not Life.ALIVE:
+            raise NotFound(f"there is no domain '{name}'")
+        if not guest.agent or guest.pause is not PauseReason.NONE:
+            raise ControllerUnavailable(f"'{name}' is paused, or has no channel for an agent")
+        return guest
+
+
+def _boot(guest: Guest) -> str:
+    return f"{guest.incarnation} {guest.booted}"
 
 
 class DummyConsoleStream:

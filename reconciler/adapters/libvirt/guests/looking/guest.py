@@ -136,7 +136,7 @@ def _ping(connection: libvirt.virConnect, boots: Boots, name: str, seconds: int)
     if domain is None or not domain.isActive():
         raise NotFound(f"libvirt runs no domain called {name}")
     run, boot = domain.ID(), boots.of(domain.UUIDString())
-    answered = True
+    answered, closed = True, False
     try:
         domain.agentSetResponseTimeout(seconds, 0)
         libvirt_qemu.qemuAgentCommand(domain, '{"execute":"guest-ping"}', seconds, 0)
@@ -145,9 +145,12 @@ def _ping(connection: libvirt.virConnect, boots: Boots, name: str, seconds: int)
         silent = error.get_error_code() == libvirt.VIR_ERR_AGENT_UNRESPONSIVE
         if not silent or not failures.is_answer(error) or "due to an error" in failures.text(error):
             raise
-        answered = False
+        answered, closed = False, "disappeared" in failures.text(error)
     if domain.ID() != run or domain.state()[0] != libvirt.VIR_DOMAIN_RUNNING:
         raise ControllerUnavailable(f"{name} was paused or started anew while its agent was asked")
+    # A reset closes the agent's channel, and libvirt may tell of that first.
+    if closed or boots.of(domain.UUIDString()) != boot:
+        raise ControllerUnavailable(f"{name} or its agent started anew while that was asked")
     return AgentPing(answered=answered, boot=f"{run}.{boot}")
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from reconciler.domainxml import metadata
 from reconciler.domainxml.parse import parse, serialize
-from reconciler.ports.controller import Adopter, Controller, GuestFreezer
+from reconciler.ports.controller import Adopter, Controller, GuestFreezer, GuestPinger
 from reconciler.resources.domains import AttachedDisk, ExitReason, Gone, StartRequest
 from reconciler.resources.errors import AlreadyExists, ControllerUnavailable, NotFound
 from reconciler.resources.virtualmachine import CloudInit, DiskFormat
@@ -261,3 +261,22 @@ async def test_an_agent_that_may_not_freeze_has_nothing_to_thaw(
     with pytest.raises(ControllerUnavailable, match="has been disabled"):
         await guest.freeze("refuses", timeout=15.0)
     await guest.thaw("refuses", timeout=15.0)
+
+
+@pytest.mark.linux
+async def test_a_guest_that_reboots_while_its_agent_is_asked_was_not_silent(
+    controller: Controller, domains: Domains, vm: Callable[..., StartRequest]
+) -> None:
+    request, guest = vm("reboots"), controller.guest
+    assert request.spec.boot is not None
+    assert isinstance(guest, GuestPinger)
+    cmdline = f"{request.spec.boot.cmdline} vcl.silent=8"
+    spec = replace(request.spec, boot=replace(request.spec.boot, cmdline=cmdline))
+    await boot(domains, replace(request, spec=spec))
+    await says(controller, "reboots", "agent falls silent")
+    assert (await domains.seen("reboots")).agent_connected
+    asked = asyncio.create_task(guest.ping("reboots", timeout=20.0))
+    await asyncio.sleep(2.0)
+    await controller.lifecycle.reset("reboots", timeout=10)
+    with pytest.raises(ControllerUnavailable, match="or its agent started anew"):
+        await asked
