@@ -274,6 +274,7 @@ class Agent:
             log.info("vm %s: %s; looking again", name, error.message)
             self._queue.add_at(name, now + min(state.conflicts * CATCH_UP, FIRST))
         except (StoreError, ControllerUnavailable) as error:
+            state.watch = interrupted(state.watch)  # by the next look the guest may answer again
             state.unknown_count += 1
             wait = delay(state.unknown_count, self._context.ids.jitter())
             log.warning("vm %s: %s; looking again in %.1f s", name, error, wait)

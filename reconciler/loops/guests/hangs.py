@@ -6,6 +6,7 @@ Invariant: it ends nothing. It says that a guest hangs, and the next look decide
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from dataclasses import replace
 
@@ -13,8 +14,9 @@ from reconciler.loops.guests.steps.claims import Job
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.guests.hangs import Watch, begun, due, interrupted, judged
 from reconciler.ports.controller import GuestPinger
+from reconciler.resources import keys
 from reconciler.resources.domains import DomainPhase, Observed
-from reconciler.resources.errors import ControllerUnavailable, NotFound
+from reconciler.resources.errors import ControllerUnavailable, NotFound, StoreError
 from reconciler.resources.virtualmachine import Liveness, RunStrategy
 
 log = logging.getLogger(__name__)
@@ -58,7 +60,19 @@ class Pings:
             ping = None
         if ping is not None:
             ping = replace(ping, boot=f"{domain.incarnation} {ping.boot}")
-        before = job.state.watch
-        job.state.watch = judged(before, liveness, ping, asked)
-        if job.state.watch.misses > before.misses:
-            log.info("vm %s: its agent does not answer (%d in a row)", job.name, job.state.watch.misses)
+        watch = judged(job.state.watch, liveness, ping, asked)
+        if watch.misses and not await self._store_answers(job.name, timeout):
+            watch = interrupted(watch)
+        job.state.watch = watch
+        if watch.misses:
+            log.info("vm %s: its agent does not answer (%d in a row)", job.name, watch.misses)
+
+    async def _store_answers(self, name: str, timeout: float) -> bool:
+        """As fast as the guest had to. If it does not, the guest may only be waiting for the same Ceph."""
+        try:
+            async with asyncio.timeout(timeout):
+                await self._context.views.cache.read([keys.claim(name)])
+        except (StoreError, TimeoutError):
+            log.info("vm %s: its agent does not answer, nor does the store: that is no hang", name)
+            return False
+        return True

@@ -1,8 +1,8 @@
 """When a running guest counts as hung: asked for in `spec.liveness`, and judged by its agent's answers.
 
 Invariant: only silence that is known to be the guest's counts, and only of an agent that has answered in this
-very run. A hypervisor that does not answer, a paused guest, a reboot and a restart of the daemon are no hang:
-each makes the count begin anew.
+very run. A hypervisor or a store that does not answer, a paused guest, a reboot and a restart of the daemon
+are no hang: each makes the count begin anew.
 """
 
 from __future__ import annotations

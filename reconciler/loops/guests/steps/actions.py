@@ -214,10 +214,6 @@ class Actions:
             # What never ran is no run: the `start` that asked for it stays to be honoured.
             await commit_claim(self._context, job, replace(claim, phase=ClaimPhase.STARTING))
         hung = bool(job.view.seen.hung) and why == job.view.seen.hung
-        if hung:
-            # While the store is silent nothing could be started again, and the guest may only be waiting for
-            # the same storage: it goes on.
-            await self._context.views.cache.read([keys.claim(job.name)])
         job.state.killed = domain.phase is not DomainPhase.CRASHED and not hung
         if not job.state.killed:
             panicked = ("GuestPanicked", "the guest's kernel panicked; it was ended")
