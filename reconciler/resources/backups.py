@@ -60,7 +60,7 @@ class BackupMade:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupListed:
-    """One that is there, as its list says."""
+    """One that is there, as its list says; of a damaged list only the id is known."""
 
     id: str
     taken: str

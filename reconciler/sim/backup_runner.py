@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 
 from reconciler.ports.backup_runner import Tell
@@ -15,14 +15,15 @@ from reconciler.resources.backups import (
     Booted,
     BootJob,
 )
-from reconciler.resources.errors import BackupError, DoesNotBoot, TargetUnavailable
+from reconciler.resources.errors import BackupDamaged, BackupError, DoesNotBoot, TargetUnavailable
 
 
 @dataclass
 class SimBackups:
     """`jobs` by the id of what came of them; `takes`: seconds for each; `available`: whether it is mounted;
     `failure`: what the next one comes to; `full`: whether the host has no room for a test; `dead`: whether no
-    VM comes up from them; `booted`: those that did."""
+    VM comes up from them; `booted`: those that did; `damaged`: whether a list cannot be read, so that a prune
+    removes backups and then fails; `meanwhile`: what happens while the next one is made."""
 
     jobs: dict[str, BackupJob] = field(default_factory=dict)
     takes: float = 0.0
@@ -31,12 +32,17 @@ class SimBackups:
     dead: bool = False
     full: bool = False
     booted: list[str] = field(default_factory=list)
+    damaged: bool = False
+    meanwhile: Callable[[], Awaitable[object]] | None = None
 
     async def back_up(self, job: BackupJob, tell: Tell) -> BackupMade:
         """See BackupRunner."""
         self._require(job.target)
         tell(0.5, self.takes / 2, 1 << 20)
         await asyncio.sleep(self.takes)
+        meanwhile, self.meanwhile = self.meanwhile, None
+        if meanwhile is not None:
+            await meanwhile()
         failure, self.failure = self.failure, None
         if failure is not None:
             raise failure
@@ -69,6 +75,8 @@ class SimBackups:
         self._require(target)
         for id in ids:
             del self.jobs[id]
+        if self.damaged:
+            raise BackupDamaged("no block can be removed: a list is damaged", cure="delete it")
 
     def _require(self, target: BackupTargetSpec) -> None:
         if not self.available:

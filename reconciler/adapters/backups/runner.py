@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from reconciler.adapters.backups.pruning import prune
 from reconciler.adapters.backups.target import MountedTarget
-from reconciler.adapters.backups.vcl_restore import Backup, RestoreError, read_key
+from reconciler.adapters.backups.vcl_restore import Backup, Damaged, RestoreError, read_key
 from reconciler.adapters.host.blocking import Workers
 from reconciler.adapters.host.subprocesses import run
 from reconciler.ports.backup_runner import Tell
@@ -85,7 +85,13 @@ def _listed(spec: BackupTargetSpec, vm: str) -> tuple[BackupListed, ...]:
     found = []
     for name in sorted(target.names(f"backups/{vm}")):
         if name.endswith(".vcl"):
-            head = Backup(target, f"backups/{vm}/{name}", key).head
+            try:
+                head = Backup(target, f"backups/{vm}/{name}", key).head
+            except FileNotFoundError:  # pruned just now
+                continue
+            except Damaged as error:
+                log.warning("vm %s: %s", vm, error)
+                head = {"taken": ""}
             id = f"{vm}/{name.removesuffix('.vcl')}"
             found.append(BackupListed(id=id, taken=head["taken"], schedule=head.get("schedule", "")))
     return tuple(found)

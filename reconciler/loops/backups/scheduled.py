@@ -87,3 +87,8 @@ class ScheduledBackups:
         """See Scheduled."""
         self._context.event(EventType.WARNING, Kind.VIRTUAL_MACHINE, vm, "BackupFailed", words)
         await self._desk.remember(vm, failure=words)
+
+    async def none_missed(self, vm: str) -> None:
+        """See Scheduled. A VM that has no backup yet is not called backed up."""
+        if (last := self._desk.last(vm)) is not None and last.id:
+            await self._desk.remember(vm, failure="")

@@ -12,6 +12,7 @@ import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from itertools import product
 from typing import Any, Protocol
 
 from reconciler.loops.host.context import NodeContext
@@ -55,14 +56,20 @@ class Scheduled(Protocol):
         """Let people know that one came to nothing."""
         ...
 
+    async def none_missed(self, vm: str) -> None:
+        """Take that back: the storage answers again, and has all that is due."""
+        ...
+
 
 @dataclass(frozen=True, slots=True)
 class _Due:
-    """When the next one is due, None: never; `spec`: by what it was reckoned."""
+    """When the next one is due, None: never; `spec`: by what it was reckoned; `failed`: something has, and
+    `at` is only when the storage is asked again."""
 
     spec: ScheduleSpec
     uid: str
     at: datetime | None
+    failed: bool = False
 
 
 class Schedules:
@@ -88,46 +95,65 @@ class Schedules:
         """Do what is due, one after the other: it is the same storage that is asked."""
         if ahead(self._latest, self._context.clock.wall()):  # the clock was set back
             self._due, self.last, self._latest = {}, {}, ""
-        wanted = dict(self._wanted())
-        self._due = {key: due for key, due in self._due.items() if key in wanted}
-        self.last = {key: at for key, at in self.last.items() if key in wanted}
-        for (vm, name), (record, spec) in wanted.items():
+        views = self._context.views
+        schedules, vms = views.names(self._scheduled.kind), views.names(Kind.VIRTUAL_MACHINE)
+        wanted = set[tuple[str, str]]()
+        for vm, name in product(vms, schedules):
+            if (asked := self._asked(vm, name)) is None:
+                continue
+            wanted.add((vm, name))
+            record, spec = asked
             try:
                 await self._see_to(vm, name, record, spec)
             except VclError as error:
-                self._due[vm, name] = _Due(spec, record.metadata.uid, self._now() + AGAIN)
+                self._due[vm, name] = _Due(spec, record.metadata.uid, self._now() + AGAIN, failed=True)
                 words = f"schedule '{name}': {error}; tried again in 5 minutes"
                 log.warning("vm %s: %s", vm, words)
                 await self._scheduled.failed(vm, words)
+        self._due = {key: due for key, due in self._due.items() if key in wanted}
+        self.last = {key: at for key, at in self.last.items() if key in wanted}
 
-    def _wanted(self) -> list[tuple[tuple[str, str], tuple[SpecRecord, ScheduleSpec]]]:
-        """By VM and schedule, of those that are this node's."""
-        views, found = self._context.views, []
-        schedules: dict[str, ScheduleSpec] = views.specs(self._scheduled.kind)
-        if not any(not spec.suspend for spec in schedules.values()):
-            return []
-        for vm in filter(self._scheduled.covers, views.names(Kind.VIRTUAL_MACHINE)):
-            record = views.spec_record(Kind.VIRTUAL_MACHINE, vm)
-            if record is None or record.metadata.deletion_timestamp:
-                continue
-            found += [
-                ((vm, name), (record, spec))
-                for name, spec in sorted(schedules.items())
-                if not spec.suspend and spec.vms.matches(vm, record.metadata.labels)
-            ]
-        return found
+    def _asked(self, vm: str, name: str) -> tuple[SpecRecord, ScheduleSpec] | None:
+        """The VM and the schedule as they are by now, if this node is to see to them: a turn may come hours
+        after the look has begun."""
+        views = self._context.views
+        spec: ScheduleSpec | None = views.specs(self._scheduled.kind).get(name)
+        record = views.spec_record(Kind.VIRTUAL_MACHINE, vm)
+        if spec is None or spec.suspend or record is None or record.metadata.deletion_timestamp:
+            return None
+        return (
+            (record, spec)
+            if spec.vms.matches(vm, record.metadata.labels) and self._scheduled.covers(vm)
+            else None
+        )
 
     async def _see_to(self, vm: str, name: str, record: SpecRecord, spec: ScheduleSpec) -> None:
-        known, uid = self._due.get((vm, name)), record.metadata.uid
-        if known is None or (known.spec, known.uid) != (spec, uid):
+        before, uid = self._due.get((vm, name)), record.metadata.uid
+        known = before if before is not None and (before.spec, before.uid) == (spec, uid) else None
+        if known is None or (known.failed and self._has_come(known)):
+            # The storage says what is due, also after a failure: each one too many pushes an older one out.
             known = self._due[vm, name] = _Due(spec, uid, await self._next(vm, name, record, spec))
-        if known.at is None or known.at > self._now():
+            if before is not None and before.failed and not self._has_come(known):
+                await self._scheduled.none_missed(vm)
+        if not self._has_come(known):
             return
         await self._scheduled.take(vm, name, spec)
         self._due[vm, name] = _Due(spec, uid, next_run(spec.schedule, spec.time_zone, self._now()))
-        old = surplus(await self._taken(vm, name, spec), spec.retention)
-        if old:
-            await self._scheduled.drop(vm, old, spec)
+        if (asked := self._asked(vm, name)) is not None:
+            await self._thin_out(vm, name, asked[1])
+
+    def _has_come(self, due: _Due) -> bool:
+        return due.at is not None and due.at <= self._now()
+
+    async def _thin_out(self, vm: str, name: str, spec: ScheduleSpec) -> None:
+        """What fails here does not concern the one that was made, and is tried again after the next."""
+        try:
+            if old := surplus(await self._taken(vm, name, spec), spec.retention):
+                await self._scheduled.drop(vm, old, spec)
+        except VclError as error:
+            words = f"schedule '{name}': {error}"
+            log.warning("vm %s: %s", vm, words)
+            self._context.event(EventType.WARNING, Kind.VIRTUAL_MACHINE, vm, "NotPruned", words)
 
     async def _next(self, vm: str, name: str, record: SpecRecord, spec: ScheduleSpec) -> datetime | None:
         """After the last one; before there is one, after the VM and the schedule were made."""
@@ -189,6 +215,9 @@ class ScheduledSnapshots:
     async def failed(self, vm: str, words: str) -> None:
         """See Scheduled."""
         self._context.event(EventType.WARNING, Kind.VIRTUAL_MACHINE, vm, "SnapshotFailed", words)
+
+    async def none_missed(self, vm: str) -> None:
+        """See Scheduled. No record has the failure."""
 
 
 def _moment(timestamp: str) -> datetime:

@@ -60,6 +60,16 @@ class TestProcessRunner(BackupRunnerContract):
             await runner.back_up(replace(self.job(1), taken="never"), quietly)
         assert "Traceback" in caplog.text
 
+    @pytest.mark.parametrize("left", [b"", bytes(4096)], ids=["empty", "zeros"])
+    async def test_a_damaged_list_keeps_no_backup_from_being_made(
+        self, runner: ProcessRunner, left: bytes
+    ) -> None:
+        first = await runner.back_up(self.job(1), quietly)
+        (self.place / f"backups/{first.id}.vcl").write_bytes(left)
+        second = await runner.back_up(job := self.job(2), quietly)
+        listed = [(each.id, each.taken) for each in await self.listed(runner)]
+        assert listed == [(first.id, ""), (second.id, job.taken)]
+
     async def test_a_qcow2_image_comes_back_as_a_raw_file_and_as_a_qcow2_one(
         self, runner: ProcessRunner, tmp_path: Path
     ) -> None:

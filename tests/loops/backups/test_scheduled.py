@@ -13,9 +13,11 @@ from reconciler.loops.status.backup_samples import backup_samples
 from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.backups import BackupRecord
+from reconciler.resources.codec import decode
 from reconciler.resources.kinds import Kind
+from reconciler.resources.schedules import BackupScheduleSpec
 from reconciler.sim.clock import LoopClock
-from tests.loops.snapshots.one_node import ROOT, OneNode
+from tests.loops.snapshots.one_node import ROOT, SMALL, OneNode
 
 
 class Wall(LoopClock):
@@ -32,10 +34,14 @@ class Nightly(OneNode):
 
     async def schedule(self, **spec: Any) -> None:
         await self.node.apply("nas", {"directory": "/mnt/nas"}, Kind.BACKUP_TARGET)
+        await self.change(**spec)
+        self.loop = Schedules(self.node.context, ScheduledBackups(self.node.context, self.node.backups))
+
+    async def change(self, **spec: Any) -> None:
         nightly = {"schedule": "0 3 * * *", "vms": {"names": ["web"]}, **spec}
         await self.node.apply("nightly", nightly, Kind.BACKUP_SCHEDULE)
-        await self.node.until(lambda: self.node.views.specs(Kind.BACKUP_SCHEDULE))
-        self.loop = Schedules(self.node.context, ScheduledBackups(self.node.context, self.node.backups))
+        wanted = decode(BackupScheduleSpec, nightly)
+        await self.node.until(lambda: self.node.views.specs(Kind.BACKUP_SCHEDULE).get("nightly") == wanted)
 
     async def at(self, *times: str) -> list[str]:
         """When the backups are of that there are after a look at each of these times."""
@@ -62,6 +68,69 @@ async def test_one_is_made_when_its_time_comes_and_old_ones_go(world: Nightly) -
     assert await world.at("2026-12-24T02:59:00Z") == []
     nights = [f"2026-12-{day}T03:00:05Z" for day in (24, 25, 26)]
     assert await world.at(*nights) == nights[1:]
+
+
+async def test_a_prune_that_fails_costs_no_further_backup_which_would_push_the_nights_out(
+    world: Nightly,
+) -> None:
+    await world.run(ROOT)
+    await world.schedule(retention={"keepLast": 2})
+    world.node.kept.damaged = True
+    nights = [f"2026-12-{day}T03:00:00Z" for day in (24, 25, 26)]
+    assert await world.at(*nights, "2026-12-26T03:05:00Z", "2026-12-26T03:10:00Z") == nights[1:]
+    (told,) = (event for event in world.node.events if event[1] in ("BackupFailed", "NotPruned"))
+    assert told[1:] == (
+        "NotPruned",
+        "schedule 'nightly': no block can be removed: a list is damaged; delete it",
+    )
+    assert _backed_up(world)["status"] == "True"
+
+
+async def test_a_target_that_is_away_when_the_daemon_starts_costs_no_backup_that_is_not_due(
+    world: Nightly,
+) -> None:
+    await world.run(ROOT)
+    await world.schedule()
+    await world.at("2026-12-24T03:00:00Z")
+    await world.schedule()
+    world.node.kept.available = False
+    await world.at("2026-12-24T12:00:00Z")
+    world.node.kept.available = True
+    assert await world.at("2026-12-24T12:05:00Z") == ["2026-12-24T03:00:00Z"]
+    assert _backed_up(world)["status"] == "True"
+
+
+async def test_a_target_that_is_back_before_the_first_backup_is_no_backup(world: Nightly) -> None:
+    await world.run(ROOT)
+    await world.schedule()
+    world.node.kept.available = False
+    await world.at("2026-12-24T01:00:00Z")
+    world.node.kept.available = True
+    assert await world.at("2026-12-24T01:05:00Z") == []
+    assert _backed_up(world)["status"] == "False"
+
+
+async def test_a_retention_that_is_raised_while_a_backup_is_made_counts_for_it(world: Nightly) -> None:
+    await world.run(ROOT)
+    await world.schedule(retention={"keepLast": 1})
+    nights = ["2026-12-24T03:00:00Z", "2026-12-25T03:00:00Z"]
+    await world.at(nights[0])
+    world.node.kept.meanwhile = lambda: world.change(retention={"keepLast": 2})
+    assert await world.at(nights[1]) == nights
+
+
+async def test_a_schedule_that_is_suspended_backs_up_none_of_the_vms_that_wait_for_their_turn(
+    world: Nightly,
+) -> None:
+    await world.run(ROOT)
+    await world.node.apply("db", {**SMALL, "disks": [ROOT]})
+    await world.node.until(lambda: world.node.phase("db") == "Running")
+    both = {"names": ["db", "web"]}
+    await world.schedule(vms=both)
+    await world.at("2026-12-24T02:00:00Z")
+    world.node.kept.meanwhile = lambda: world.change(vms=both, suspend=True)
+    await world.at("2026-12-24T03:00:00Z")
+    assert [job.vm for job in world.node.kept.jobs.values()] == ["db"]
 
 
 async def test_a_vm_that_is_off_is_backed_up_once_after_its_last_run(world: Nightly) -> None:
