@@ -45,11 +45,11 @@ class Pings:
             state.watch = interrupted(state.watch)
             return None
         state.watch = begun(state.watch, clock.monotonic())
-        next_ping = due(state.watch, vm.liveness, clock.monotonic())
-        if next_ping <= clock.monotonic():
+        if due(state.watch, vm.liveness, clock.monotonic()) <= clock.monotonic():
             await self._ask(job, pinger, vm.liveness, domain)
-            next_ping = due(state.watch, vm.liveness, clock.monotonic())
-        return clock.monotonic() if state.watch.hung else next_ping
+            if state.watch.hung:  # once for each ping: its end may have to wait
+                return clock.monotonic()
+        return due(state.watch, vm.liveness, clock.monotonic())
 
     async def _ask(self, job: Job, pinger: GuestPinger, liveness: Liveness, domain: Observed) -> None:
         timeout, asked = float(liveness.timeout_seconds), self._context.clock.monotonic()

@@ -22,7 +22,7 @@ SILENT = GuestFaults(hangs_after=0.0)
 def site() -> Iterator[Site]:
     """The agent of db has answered."""
     with World(seed=3) as world:
-        site = Site(world).started()
+        site = Site(world, audited=False).started()
         lively = "{initialDelaySeconds: 0, periodSeconds: 2, timeoutSeconds: 1}"
         site.cluster.save("r1", "db.yaml", virtual_machine("db", liveness=lively))
         world.run_for(6.0)
@@ -84,3 +84,25 @@ def test_one_that_boots_slowly_after_a_reset_goes_on(site: Site) -> None:
     site.world.run_for(30.0)
     assert site.claim("db").reset
     assert runs(site) == {first}
+
+
+def test_one_that_may_not_be_ended_yet_is_not_looked_at_without_rest(site: Site) -> None:
+    """Virtual time would stand still."""
+    (first,), home, world = runs(site), site.claim("db").node, site.world
+    backup = world.storage.cluster.backup()
+    site.cluster.save("r1", "later.yaml", virtual_machine("later"))
+    world.run_for(2.0)
+    for name, host in site.cluster.hosts.items():
+        world.node(name).stop()
+        host.accepts = True
+    world.run_for(3.0)
+    world.storage.put_back(backup)
+    world.node(home).start()
+    world.run_for(2.0)
+    suffer(site, SILENT)
+    world.run_for(20.0)
+    assert world.log.said("(3 in a row)")
+    assert runs(site) == {first}
+    for name in site.cluster.hosts:
+        world.node(name).start()
+    world.run_until(lambda: first not in runs(site), 30.0, "it is ended")
