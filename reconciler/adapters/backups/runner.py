@@ -6,13 +6,14 @@ import json
 import logging
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
 
 from reconciler.adapters.backups.pruning import prune
 from reconciler.adapters.backups.target import MountedTarget
-from reconciler.adapters.backups.vcl_restore import Backup, Damaged, RestoreError, read_key
+from reconciler.adapters.backups.vcl_restore import Backup, Damaged, Plain, RestoreError, read_key
 from reconciler.adapters.host.blocking import Workers
 from reconciler.adapters.host.subprocesses import run
 from reconciler.ports.backup_runner import Tell
@@ -59,20 +60,21 @@ class ProcessRunner:
 
     async def listed(self, target: BackupTargetSpec, vm: str) -> tuple[BackupListed, ...]:
         """See BackupRunner."""
-        return await self._call(lambda: _listed(target, vm), LIST_SECONDS, target)
+        return await self._call(lambda place, key: _listed(place, key, vm), LIST_SECONDS, target)
 
     async def prune(self, target: BackupTargetSpec, ids: Sequence[str]) -> None:
         """See BackupRunner."""
+        await self._call(lambda place, key: prune(place, ids, key=key), None, target)
 
-        def work() -> None:
-            key = read_key(target.key_file or "")
-            prune(MountedTarget(Path(target.directory)), ids, key=key)
+    async def _call(
+        self, work: Callable[[MountedTarget, Plain], T], timeout: float | None, target: BackupTargetSpec
+    ) -> T:
+        def opened() -> T:
+            with closing(MountedTarget(Path(target.directory))) as place:
+                return work(place, read_key(target.key_file or ""))
 
-        await self._call(work, None, target)
-
-    async def _call(self, work: Callable[[], T], timeout: float | None, target: BackupTargetSpec) -> T:
         try:
-            return await self._workers.call(work, timeout=timeout)
+            return await self._workers.call(opened, timeout=timeout)
         except TimeoutError as error:
             words = f"{target.directory} did not answer within {timeout:g} s"
             raise TargetUnavailable(words, cure="look at what is mounted there") from error
@@ -80,8 +82,7 @@ class ProcessRunner:
             raise BackupError(error.message, cure=error.cure) from error
 
 
-def _listed(spec: BackupTargetSpec, vm: str) -> tuple[BackupListed, ...]:
-    key, target = read_key(spec.key_file or ""), MountedTarget(Path(spec.directory))
+def _listed(target: MountedTarget, key: Plain, vm: str) -> tuple[BackupListed, ...]:
     found = []
     for name in sorted(target.names(f"backups/{vm}")):
         if name.endswith(".vcl"):

@@ -30,14 +30,16 @@ class MountedTarget:
 
     def __init__(self, path: Path, *, patience: float | None = None) -> None:
         self.path = path
-        with self._errors(""):
+        with self._errors(""), contextlib.ExitStack() as refused:
             try:
                 self._root = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+                refused.callback(self.close)
                 os.stat(README, dir_fd=self._root)
             except (FileNotFoundError, NotADirectoryError) as error:
                 cure = "mount it; or, for a new one: `vcl backup init`"
                 raise TargetUnavailable(f"{path} is no directory of vcl's backups", cure=cure) from error
-        self.patience = (0.0 if _is_local(path) else _CACHE_SECONDS) if patience is None else patience
+            self.patience = (0.0 if _is_local(path) else _CACHE_SECONDS) if patience is None else patience
+            refused.pop_all()
 
     @classmethod
     def make(cls, path: Path) -> MountedTarget:
@@ -55,6 +57,7 @@ class MountedTarget:
         return cls(path)
 
     def close(self) -> None:
+        """Until then its file system cannot be unmounted."""
         os.close(self._root)
 
     def read(self, name: str, offset: int = 0, length: int = -1) -> bytes:

@@ -14,11 +14,12 @@ import pytest
 
 from reconciler.adapters.backups.opening.to_file import to_file
 from reconciler.adapters.backups.reader import MountedReader
+from reconciler.adapters.backups.readme import README
 from reconciler.adapters.backups.runner import ProcessRunner
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.adapters.backups.vcl_restore import Backup, RawFile, RestoreError
 from reconciler.resources.backups import BackupTargetSpec
-from reconciler.resources.errors import BackupError, BackupStopped
+from reconciler.resources.errors import BackupError, BackupStopped, TargetUnavailable
 from reconciler.resources.images import Restored
 from reconciler.resources.virtualmachine import DiskFormat
 from reconciler.testing.backup_runner_contract import BackupRunnerContract, quietly
@@ -69,6 +70,17 @@ class TestProcessRunner(BackupRunnerContract):
         second = await runner.back_up(job := self.job(2), quietly)
         listed = [(each.id, each.taken) for each in await self.listed(runner)]
         assert listed == [(first.id, ""), (second.id, job.taken)]
+
+    async def test_the_target_is_not_kept_open_so_it_can_be_unmounted(self, runner: ProcessRunner) -> None:
+        made = await runner.back_up(self.job(1), quietly)
+        await self.listed(runner)
+        await runner.prune(self.target(), [made.id])
+        (self.place / README).unlink()
+        with pytest.raises(TargetUnavailable):
+            await self.listed(runner)
+        assert [
+            each for each in Path("/proc/self/fd").iterdir() if each.resolve() == self.place.resolve()
+        ] == []
 
     async def test_a_qcow2_image_comes_back_as_a_raw_file_and_as_a_qcow2_one(
         self, runner: ProcessRunner, tmp_path: Path
