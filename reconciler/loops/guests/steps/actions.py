@@ -20,16 +20,15 @@ from reconciler.loops.guests.steps.taking_over import take_over
 from reconciler.loops.guests.steps.tpms import Tpms
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.migration.resuming import GuestClocks, positively_foreign, still_ours
-from reconciler.planning.guests.lifecycle import is_interrupted, never_ran
+from reconciler.planning.guests.lifecycle import never_ran
+from reconciler.planning.guests.release import emptied, is_cut_short
 from reconciler.planning.guests.view import Decision, Step
-from reconciler.planning.guests.whereabouts import MAY_GO_ON
 from reconciler.ports.controller import GuestFreezer, Resetter
 from reconciler.resources import keys
-from reconciler.resources.domains import DomainPhase, ExitReason, Gone, Observed, PauseReason
+from reconciler.resources.domains import DomainPhase, Gone, Observed, PauseReason
 from reconciler.resources.errors import ControllerUnavailable
-from reconciler.resources.images import is_network_client
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Claim, ClaimPhase, EventType
+from reconciler.resources.records import ClaimPhase, EventType
 
 THAW_AGAIN = 5.0
 """Seconds between two tries to let a guest's file systems go on."""
@@ -251,25 +250,10 @@ class Actions:
         assert isinstance(gone, Gone)
         ran = claim.phase is ClaimPhase.RUNNING
         exit = str(gone.exit) if ran else claim.exit
-        # A run that goes on elsewhere, or later, is not over: as it ends here it says nothing about the next.
-        cut_short = claim.cut_short or job.view.seen.cut_short
-        over = ran and not (cut_short or is_interrupted(job.view))
-        asked = ran and (job.state.killed or not over or not job.view.runs_here)
-        job.state.killed = job.state.killed or cut_short
-        # A local process is proven gone with its domain; a network client may linger (SAFETY rule 8).
-        lingering = {c for c in (*claim.former_clients, *claim.clients) if is_network_client(c)}
-        emptied = Claim(
-            uid=claim.uid,
-            former_clients=tuple(sorted(lingering)),
-            former_disks=claim.disks if exit in MAY_GO_ON else (),
-            generation=claim.generation,
-            start=claim.start if over else None,
-            restart=claim.restart,
-            exit=None if asked and exit == ExitReason.SHUTDOWN else exit,
-            purged=claim.purged,
-        )
+        after = emptied(job.view, claim, exit, told=job.state.killed)
+        job.state.killed = job.state.killed or is_cut_short(job.view, claim)
         freed = tuple(keys.disk(identity) for identity in claim.disks)
-        await commit_claim(self._context, job, emptied, deletes=freed, puts=await self._tpms.left(job))
+        await commit_claim(self._context, job, after, deletes=freed, puts=await self._tpms.left(job))
         job.state.last_exit = exit
         if ran:
             self._event(job, "Stopped", f"the run on {self._context.node} has ended: {exit}")
