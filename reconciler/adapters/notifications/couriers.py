@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import logging
+import re
 import smtplib
 import ssl
 from base64 import b64encode
@@ -17,6 +19,8 @@ from reconciler.adapters.host.subprocesses import run
 from reconciler.planning.telling.notices import Notice
 from reconciler.resources.errors import InvalidInput, NotDelivered
 from reconciler.resources.notifications import Mail, Recipient
+
+log = logging.getLogger(__name__)
 
 WITHIN = 30.0
 PORTS = {"smtp": 25, "smtps": 465}
@@ -75,7 +79,14 @@ def _send(mail: Mail, message: EmailMessage) -> None:
             if not is_safe:
                 raise smtplib.SMTPException("it has no TLS, and a password is not sent without")
             _log_in(connection, mail.login.user, password_in(mail.login.password_file))
-        connection.send_message(message)
+        for address, (status, said) in connection.send_message(message).items():  # the others have it
+            log.warning(
+                "the mail server %s refuses %s: %d %s",
+                mail.server,
+                address,
+                status,
+                said.decode(errors="replace"),
+            )
 
 
 def _log_in(connection: smtplib.SMTP, user: str, password: str) -> None:
@@ -99,7 +110,8 @@ async def _post(url: str, notice: Notice) -> None:
             if answer.status >= 300:
                 raise NotDelivered(f"{_place(url)} answered with status {answer.status}")
     except (ClientError, TimeoutError) as error:
-        raise NotDelivered(f"{_place(url)} did not take it: {error or 'no answer'}") from error
+        words = re.sub(r"(?i)https?://\S+", "...", str(error)) or "no answer"  # aiohttp quotes the whole URL
+        raise NotDelivered(f"{_place(url)} did not take it: {words}") from error
 
 
 def _place(url: str) -> str:
@@ -112,7 +124,7 @@ async def _call(command: tuple[str, ...], notice: Notice) -> None:
     try:
         done = await run(command, timeout=WITHIN, input=text.encode())
     except (OSError, ValueError, TimeoutError) as error:
-        raise NotDelivered(f"{command[0]}: {error or 'it did not end in time'}") from error
+        raise NotDelivered(f"{command[0]}: {str(error) or 'it did not end in time'}") from error
     if done.status:
         said = (done.errors or done.output).strip()[-LAST_WORDS:]
         raise NotDelivered(f"{command[0]} ended with status {done.status}: {said}")

@@ -25,6 +25,6 @@ class CommandSwitch:
         try:
             done = await run(self._command, timeout=WITHIN)
         except (OSError, TimeoutError) as error:
-            raise VclError(f"`{told}`: {error or 'no end in time'}", cure=cure) from error
+            raise VclError(f"`{told}`: {str(error) or 'no end in time'}", cure=cure) from error
         if done.status:
             raise VclError(f"`{told}`: exit status {done.status}: {done.errors.strip()[-300:]}", cure=cure)

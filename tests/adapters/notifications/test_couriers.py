@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import codecs
 import json
+import socket
 import ssl
 from base64 import b64decode
 from collections.abc import AsyncIterator
@@ -15,7 +16,7 @@ import pytest
 from aiohttp import web
 
 from reconciler.adapters.membership.trust.pki import make_ca, make_node_certificate
-from reconciler.adapters.notifications import Couriers
+from reconciler.adapters.notifications import Couriers, couriers
 from reconciler.planning.telling.notices import Notice
 from reconciler.resources.errors import NotDelivered
 from reconciler.resources.notifications import Login, Mail, Recipient
@@ -45,7 +46,7 @@ class MailServer:
             if verb == b"QUIT":
                 writer.write(b"221 bye\r\n")
                 break
-            refused = self.refuses and verb == b"RCPT"
+            refused = verb == b"RCPT" and (self.refuses or b"nobody@" in line)
             yes = b"250-yes\r\n250 AUTH PLAIN\r\n" if verb == b"EHLO" else b"250 yes\r\n"
             writer.write(b"550 nobody of that name\r\n" if refused else yes)
         writer.close()
@@ -69,6 +70,16 @@ async def test_a_mail_arrives_as_it_was_written(server: tuple[MailServer, str]) 
     assert message["To"] == "ann@example.org, bob@example.org"
     assert (message["From"], message["Subject"]) == ("vcl@r1", NOTICE.subject)
     assert message.get_content().replace("\r\n", "\n") == NOTICE.text
+
+
+async def test_one_address_that_is_refused_is_in_the_log_and_the_others_are_told(
+    server: tuple[MailServer, str], caplog: pytest.LogCaptureFixture
+) -> None:
+    made, address = server
+    mail = Mail(addresses=("ann@example.org", "nobody@example.org"), server=address)
+    await Couriers("r1").deliver(Recipient(mail=mail), NOTICE)
+    assert len(made.taken) == 1
+    assert "refuses nobody@example.org: 550 nobody of that name" in caplog.text
 
 
 async def test_a_server_that_refuses_is_heard_and_no_password_goes_without_tls(
@@ -144,6 +155,27 @@ async def test_a_webhook_gets_json_and_its_path_stays_secret(unused_tcp_port: in
     await runner.cleanup()
     with pytest.raises(NotDelivered, match="did not take it"):
         await Couriers("r1").deliver(Recipient(webhook=f"{url}/right"), NOTICE)
+
+
+async def test_a_webhooks_path_stays_secret_when_the_answer_is_no_http(
+    server: tuple[MailServer, str],
+) -> None:
+    with pytest.raises(NotDelivered, match=r"did not take it: .*220 here") as refused:
+        await Couriers("r1").deliver(Recipient(webhook=f"{server[1].replace('smtp', 'http')}/secret"), NOTICE)
+    assert "secret" not in str(refused.value)
+
+
+async def test_who_says_nothing_is_told_of_in_words(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(couriers, "WITHIN", 0.1)
+    with (
+        socket.create_server(("127.0.0.1", 0)) as silent,
+        pytest.raises(NotDelivered, match=r"it: no answer$"),
+    ):
+        await Couriers("r1").deliver(
+            Recipient(webhook=f"http://127.0.0.1:{silent.getsockname()[1]}/"), NOTICE
+        )
+    with pytest.raises(NotDelivered, match=r"sleep: it did not end in time$"):
+        await Couriers("r1").deliver(Recipient(command=("/bin/sleep", "60")), NOTICE)
 
 
 async def test_a_command_reads_the_text_and_may_fail(tmp_path: Path) -> None:

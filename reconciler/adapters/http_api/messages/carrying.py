@@ -53,7 +53,7 @@ async def _end(request: web.Request, stream: ConsoleStream) -> None:
         async with asyncio.timeout(CLOSE_SECONDS):
             await stream.close()
     except (TimeoutError, VclError) as error:
-        log.warning("%s: closing it: %s", request.path, error or "it does not answer")
+        log.warning("%s: closing it: %s", request.path, str(error) or "it does not answer")
 
 
 def _short(why: str) -> bytes:

@@ -57,7 +57,7 @@ async def pass_on(request: web.Request) -> web.StreamResponse:
             return await _ask(request, http, url)
         except (ClientError, TimeoutError) as error:
             raise NodeUnreachable(
-                f"node '{name}' does not answer: {error or 'it took too long'}",
+                f"node '{name}' does not answer: {str(error) or 'it took too long'}",
                 cure="see `vcl cluster status`",
             ) from error
 
@@ -86,7 +86,7 @@ async def _ask(request: web.Request, http: ClientSession, url: URL) -> web.Strea
                 async with asyncio.timeout(stall):
                     await response.write(piece)
         except (ClientError, TimeoutError) as error:
-            log.warning("%s: broke off: %s", request.path, error or "somebody took nothing for too long")
+            log.warning("%s: broke off: %s", request.path, str(error) or "somebody took nothing for too long")
             abort(request)  # begun, it can only be cut off: the reader must not take it for whole
         return response
 
