@@ -10,7 +10,7 @@ import typer
 
 from reconciler.planning.telling.ages import age
 from reconciler.planning.telling.lines import clean, render
-from reconciler.resources.errors import NotFound, VclError
+from reconciler.resources.errors import BackupError, NotFound, VclError
 from reconciler.resources.kinds import Kind, info_for
 from reconciler.resources.quantity import format_bytes, human_bytes
 from vcl.api.client import Client
@@ -145,16 +145,24 @@ def list_(
 
     chosen = output.parse_format(output_format, ("wide", "name", "yaml", "json"))
     place, secret = opened(ctx, target, directory, key)
-    names, items = set(vm_names(vms or (), "backup list")), []
+    names, items, well = set(vm_names(vms or (), "backup list")), [], True
     for id in guarded(lambda: backups(place)):
         if not names or id.partition("/")[0] in names:
-            head = backup_of(place, id, secret).head
+            try:
+                head = backup_of(place, id, secret).head
+            except FileNotFoundError:  # pruned just now
+                continue
+            except BackupError as error:  # the others are needed all the more
+                complain(error)
+                well = False
+                continue
             items.append({"id": id, **{key: value for key, value in head.items() if key != "manifest"}})
     if not directory:
         for name in sorted(names):
             say_work(name, kept_at(connect(ctx), name, "backups")[2])
-    _print(items, chosen, headers=not no_headers)
-    return 0
+    if items or well:
+        _print(items, chosen, headers=not no_headers)
+    return 0 if well else 1
 
 
 @app.command("verify", epilog=EPILOG)

@@ -308,7 +308,12 @@ def test_a_vm_comes_back_from_a_backup_as_itself_as_another_and_as_a_file(
     assert "2 backups, 1 blocks read, 0 damaged\n" in vcl("backup", "verify", "--deep")
     fill(images / "shop.root.qcow2", 2)
     id, second = vcl("backup", "list", "shop", "-o", "name").splitlines()
-    assert "1 backups deleted, 0 freed" in vcl("backup", "prune", second)
+    (place / f"backups/{second}.vcl").write_bytes(b"")
+    listed, why = vcl("backup", "list", "-o", "name", code=1).splitlines()
+    assert listed == id
+    assert f"{second}.vcl is empty" in why
+    assert "backed up shop/" in (third := vcl("backup", "create", "shop"))
+    assert "2 backups deleted, 0 freed" in vcl("backup", "prune", second, third.split()[2].rstrip(":"))
     assert "Last backup:" in vcl("describe", "vm", "shop")
     vcl("backup", "restore", id, "--to", str(tmp_path / "shop.qcow2"))
     assert filled(tmp_path / "shop.qcow2", 1)
