@@ -188,6 +188,7 @@ def assemble(
         bare,
         whereabouts=whereabouts,
         cut_short=power.down.cut_short,
+        after_shutdown=ports.keeper.has_obeyed,
         held=lambda: hold.reason,
         shut_down=power.down.words_for,
         departs=lambda vm: power.departs() or departure.departs(vm),

@@ -425,7 +425,7 @@ class Agent:
                 age=age,
                 dated=mine is not None and of_older_store(views, keys.claim(name)),
                 takeable=isinstance(observed, Observed) and context.owns(observed),
-                cut_short=state.last is not None and context.cut_short(name, state.last.incarnation),
+                cut_short=context.is_cut_short(name, mine, state.last),
                 hung=state.watch.hung,
                 change=", ".join(state.change.paths) if state.change is not None else "",
                 change_at=change_at,

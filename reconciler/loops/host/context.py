@@ -24,7 +24,7 @@ from reconciler.resources.domains import Definition, GuestInfo, Observed
 from reconciler.resources.failures import Failures
 from reconciler.resources.images import Holder
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import EventType
+from reconciler.resources.records import Claim, ClaimPhase, EventType
 from reconciler.resources.status import DiskStatus, VmNodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
@@ -83,12 +83,22 @@ class NodeContext:
     held: Callable[[], str] = str
     shut_down: Callable[[str], str] = lambda vm: ""
     cut_short: Callable[[str, str], bool] = lambda vm, incarnation: False
+    after_shutdown: bool = False
+    """Whether this host was shut down before this session: the store may not have heard whom that ended."""
     departs: Callable[[str], Departs] = lambda vm: Departs()
     whereabouts: Whereabouts | None = None
     """What runs where beside the records; None where nobody else is asked."""
     past: StorePast = field(default_factory=StorePast)
     operations: set[str] = field(default_factory=set)
     """The ids of the work on images that is under way here (loops/disks/operations.py)."""
+
+    def is_cut_short(self, name: str, mine: Claim | None, last: Observed | None) -> bool:
+        """Whether a shutdown has told the VM's run to end, or may have. `mine`: its claim, if it is this
+        node's; `last`: the domain that was seen last."""
+        earlier = mine is not None and mine.phase is ClaimPhase.RUNNING and mine.session != self.session
+        return (earlier and self.after_shutdown) or (
+            last is not None and self.cut_short(name, last.incarnation)
+        )
 
     def owns(self, domain: Observed) -> bool:
         """Whether vcl made the domain for this cluster, or one that this node belonged to before."""

@@ -46,6 +46,8 @@ class OrderKeeper:
         self._news = asyncio.Event()
         self._saving = asyncio.Lock()
         self._listeners: list[Callable[[], None]] = []
+        self.has_obeyed = self.order is not None
+        """Whether an order to this node has been in force at any time since the daemon began."""
 
     @property
     def order(self) -> ShutdownOrder | None:
@@ -130,6 +132,7 @@ class OrderKeeper:
             now = self._clock.monotonic()
             self._since = {id: self._since.get(id, now) for id in _ids(after)}
             self._here = {id: self._here.get(id, now) for id in _ids(after)}
+            self.has_obeyed |= self.order is not None
         for listener in list(self._listeners):
             listener()
 

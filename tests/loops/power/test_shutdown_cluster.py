@@ -21,7 +21,7 @@ from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.resources.errors import ConflictError
 from reconciler.resources.records import Claim, load
 from reconciler.resources.shutdowns import FlagRecord, PowerStart, ShutdownOrder
-from reconciler.sim.guests.guests import Faults, GuestFaults, Life
+from reconciler.sim.guests.guests import Faults, GuestFaults, Life, end
 from reconciler.sim.scenarios.invariants import Invariants
 from reconciler.sim.scenarios.verbs import ask_of_node
 from reconciler.sim.site.ceph import SiteCeph
@@ -387,6 +387,50 @@ def test_a_guest_that_ends_after_the_start_because_it_was_asked_before_runs_agai
     lab.world.run_until(lambda: "once" not in lab.running(), 10.0, "it has ended")
     lab.until_all_run(20.0)
     assert not lab.said("GuestExited")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "waits", [False, True], ids=["its daemon is killed", "its daemon waits for the store"]
+)
+def test_a_guest_runs_again_though_the_store_never_heard_that_it_was_asked(lab: Lab, waits: bool) -> None:
+    home = lab.claims()["once"]
+    others, daemon = [node for node in NODES if node != home], lab.world.node(home)
+    lab.world.storage.cut()
+    if waits:
+        daemon.kill()
+        daemon.start()
+    lab.shut_down(others[0], deadline=60.0)
+    lab.until_none_runs()
+    if not waits:
+        daemon.kill()
+    lab.world.storage.heal(*others)
+    lab.world.run_for(10.0)
+    lab.start(others[0])
+    lab.world.run_for(5.0)
+    assert lab.claims()["once"] == home
+    lab.world.storage.heal()
+    daemon.start()
+    lab.until_all_run()
+    assert not lab.said("GuestExited")
+
+
+@pytest.mark.slow
+def test_a_guest_that_powers_itself_off_after_the_start_stays_off(lab: Lab) -> None:
+    lab.shut_down("r1", deadline=60.0)
+    lab.until_none_runs()
+    for node in lab.world.nodes:
+        node.kill()
+        node.start()
+    lab.world.run_for(10.0)
+    lab.start("r1")
+    lab.until_all_run()
+    lab.world.run_for(5.0)
+    home = lab.claims()["once"]
+    (guest,) = (it for it in lab.site.living(home) if it.name == "once")
+    lab.cluster.put(home, end(guest, ExitReason.SHUTDOWN))
+    lab.world.run_for(20.0)
+    assert lab.running() == set(MORE) - {"once"}
 
 
 @pytest.mark.slow
