@@ -89,11 +89,12 @@ class DiskAudit:
         stands_for = next((disk.get("replaces", "") for disk in disks if disk["name"] == new.disk), "")
         if before is not None and _has(before):
             lost.add(stands_for := before.where)
-        if stands_for in named & lost:  # the others are disks that were taken out
+        given = named.union(*(earlier.get(where, ()) for where in named))
+        if stands_for in given & lost:  # the others are disks that were taken out
             earlier.setdefault(stands_for, set()).update(lost)
-        earlier[new.where] = named.union(*(earlier.get(where, ()) for where in named))
-        self._ever[uid, new.where] = earlier[new.where]
-        for where in sorted(lost - earlier[new.where]):
+            given |= lost
+        self._ever[uid, new.where] = earlier[new.where] = given
+        for where in sorted(lost - given):
             self.broken.append(f"{uid} gets the new image {new.where}, and had {where}")
         for key, value in self._read(keys.VOLUMES).items():
             if unasked and key.endswith(f"/{new.image}") and load(VolumeRecord, value).trashed:

@@ -67,6 +67,14 @@ def test_a_disk_that_gives_up_its_own_image_answers_for_no_other_also_at_its_sec
     assert store.begins("new", replaces="fast/first") == []
 
 
+def test_nor_for_one_that_is_taken_out_while_its_unfinished_image_is_replaced() -> None:
+    store = Store(ROOT)
+    other = store.values.pop(key := keys.place("u1", "system"))  # as if the manifest had it still
+    assert store.begins("new", replaces="fast/first") == []
+    store.values[key] = other
+    assert store.begins("newer", replaces="ceph/new") == []
+
+
 def test_a_new_disk_can_give_up_only_one_of_two_that_are_taken_out() -> None:
     assert Store(replace(ROOT, disk="data")).begins("new", replaces="ceph/old") == []
 
