@@ -114,7 +114,7 @@ def test_a_guest_lives_on_its_rbd_disk(images: Images, ceph_node: Any, private_c
     # A QEMU that is killed leaves a lock behind; its client is shut out before another one starts.
     (killed,) = clients(node, "web")
     (pid,) = node.qemus("web")
-    node.until(lambda: node.console("web").count("tick") > 8, what="it goes on writing")
+    node.until(lambda: "tick" in node.console("web").rpartition("disk found")[2], what="this boot writes")
     os.kill(pid, signal.SIGKILL)
     node.until(lambda: len(found(node, "web")) == 3, what="it boots after the crash")
     assert found(node, "web")[2] > found(node, "web")[1]
