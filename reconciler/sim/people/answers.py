@@ -29,6 +29,7 @@ NEW_POOL = re.compile(r"(?:new image|has it in|an image) (\S+)/")
 GONE = re.compile(r"image '(\S+)' was there before")
 END = re.compile(r"`virsh (destroy|shutdown) \S+`|until a person ends it")
 EARLIER = re.compile(r"an earlier VM of this name \((?P<uid>\S+)\) still runs on node (?P<node>\S+),")
+IN_ITS_PLACE = re.compile(r"the domain on (?P<node>\S+) belongs to another VM of this name \((?P<uid>\S+)\)")
 ARRIVED = re.compile(r"that has arrived: `virsh destroy (\S+)`")
 PATIENT = 10.0
 """Seconds until a question that still stands is answered again."""
@@ -86,7 +87,7 @@ class Answers:
         """Of whatever VM, also of one that is not theirs: its wait can keep a node from being deleted."""
         cluster = self._cluster
         for message in self._all_said():
-            if asked := EARLIER.search(message):
+            if asked := EARLIER.search(message) or IN_ITS_PLACE.search(message):
                 host = cluster.host_of(asked["node"])
                 for guest in cluster.guests(host):
                     if guest.uid == asked["uid"]:

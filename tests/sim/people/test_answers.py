@@ -60,6 +60,18 @@ def test_of_what_runs_twice_they_end_another_vm_of_the_name_and_never_a_copy(sam
         assert (site.alive_on(site.owner()), site.alive_on(other)) == (True, same)
 
 
+def test_they_end_another_vm_that_stands_in_the_place_of_one_of_its_name() -> None:
+    with World(seed=3) as world:
+        site = Site(world, audited=False).started()
+        home = site.owner()
+        (guest,) = site.cluster.guests(home)
+        site.cluster.put(home, replace(guest, uid="later"))
+        world.run_until(lambda: world.log.said("until a person ends it"), 60.0, "it is told")
+        world.run_for(1.0)
+        Answers(site.cluster, Random(0), print, choose=True).end_earlier()
+        assert [it for it in site.ceph.living(home) if it.uid == "later"] == []
+
+
 def test_they_end_an_earlier_vm_for_which_one_of_its_name_waits() -> None:
     with World(seed=3) as world:
         site = Site(world, audited=False).started()
