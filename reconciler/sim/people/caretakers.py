@@ -83,10 +83,18 @@ class Caretakers:
             if name == self._awaited:
                 if not self._intent(name).drain:
                     self._ask(name, NodeVerb.DRAIN, names, False)
+                self._retry(name)
             elif stored(self._cluster, keys.intent(Kind.NODE, name)) is not None:
                 for verb in (NodeVerb.MAINTENANCE_OFF, NodeVerb.UNCORDON):
                     self._ask(name, verb, names, False)
         self._cluster.world.schedule.call_later(1.0, self._open, names)
+
+    def _retry(self, node: str) -> None:
+        """The VMs that cannot leave it because other nodes have given them up: that lasts an hour."""
+        drain = self._drain_of(node)
+        for each in drain.waiting if drain is not None else ():
+            if "it failed there" in each.reason:
+                ask_of_vm(self._cluster, min(self._cluster.hosts), Verb.RETRY, each.vm)
 
     def _ask(self, node: str, verb: NodeVerb, on: list[str], bring_back: bool) -> None:
         ends = verb in (NodeVerb.UNCORDON, NodeVerb.MAINTENANCE_OFF)

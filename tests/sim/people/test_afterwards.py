@@ -8,6 +8,7 @@ from reconciler.planning.guests.intents import Verb
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
+from reconciler.sim.guests.guests import ALL, Faults, GuestFaults
 from reconciler.sim.people.caretakers import Caretakers
 from reconciler.sim.people.keepers import Keepers
 from reconciler.sim.scenarios.expect import running, stored
@@ -48,3 +49,19 @@ def test_a_node_that_is_being_drained_at_the_end_is_brought_back_only_when_it_is
         world.run_for(10.0)
         assert not caretakers.at_work
         assert stored(site.cluster, keys.intent(Kind.NODE, home)) is None
+
+
+def test_a_drain_does_not_wait_for_an_hour_for_a_vm_that_the_other_nodes_have_given_up() -> None:
+    with World(seed=3) as world:
+        site = Site(world, faults=Faults(guests={ALL: GuestFaults(start_failures=1_000_000)}))
+        world.run_for(60.0)
+        for host in site.cluster.hosts.values():
+            host.suffer(Faults())
+        world.run_until(lambda: running(site.cluster, "web"), 120.0, "it runs")
+        world.run_for(5.0)
+        home, caretakers = site.owner(), Caretakers(site.cluster, 3)
+        ask_of_node(site.cluster, "r1", NodeVerb.DRAIN, home)
+        caretakers.begin(Agenda(1.0), 1e9)
+        world.run_for(30.0)
+        assert world.log.said("vcl retry web")
+        assert (caretakers.at_work, site.owner() == home) == ("", False)
