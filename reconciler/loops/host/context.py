@@ -15,6 +15,7 @@ from reconciler.planning.guests.live_changes import Tries
 from reconciler.planning.guests.view import Memory
 from reconciler.planning.membership.store_memory import StorePast
 from reconciler.planning.migration.steps import hosts_of
+from reconciler.planning.placement.desired import runs
 from reconciler.ports.clock import Clock, Ids
 from reconciler.ports.controller import Controller
 from reconciler.ports.disks import NetworkImages
@@ -24,7 +25,7 @@ from reconciler.resources.domains import Definition, GuestInfo, Observed
 from reconciler.resources.failures import Failures
 from reconciler.resources.images import Holder
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Claim, ClaimPhase, EventType
+from reconciler.resources.records import Claim, EventType
 from reconciler.resources.status import DiskStatus, VmNodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
@@ -95,10 +96,9 @@ class NodeContext:
     def is_cut_short(self, name: str, mine: Claim | None, last: Observed | None) -> bool:
         """Whether a shutdown has told the VM's run to end, or may have. `mine`: its claim, if it is this
         node's; `last`: the domain that was seen last."""
-        earlier = mine is not None and mine.phase is ClaimPhase.RUNNING and mine.session != self.session
-        return (earlier and self.after_shutdown) or (
-            last is not None and self.cut_short(name, last.incarnation)
-        )
+        if self.after_shutdown and mine is not None and runs(mine) and mine.session != self.session:
+            return True
+        return last is not None and self.cut_short(name, last.incarnation)
 
     def owns(self, domain: Observed) -> bool:
         """Whether vcl made the domain for this cluster, or one that this node belonged to before."""
