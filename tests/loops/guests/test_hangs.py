@@ -19,10 +19,15 @@ SILENT = GuestFaults(hangs_after=0.0)
 
 
 @pytest.fixture
-def site() -> Iterator[Site]:
+def audited() -> bool:
+    return True
+
+
+@pytest.fixture
+def site(audited: bool) -> Iterator[Site]:
     """The agent of db has answered."""
     with World(seed=3) as world:
-        site = Site(world, audited=False).started()
+        site = Site(world, audited=audited).started()
         lively = "{initialDelaySeconds: 0, periodSeconds: 2, timeoutSeconds: 1}"
         site.cluster.save("r1", "db.yaml", virtual_machine("db", liveness=lively))
         world.run_for(6.0)
@@ -86,6 +91,7 @@ def test_one_that_boots_slowly_after_a_reset_goes_on(site: Site) -> None:
     assert runs(site) == {first}
 
 
+@pytest.mark.parametrize("audited", [False], ids=["with a store that is put back"])
 def test_one_that_may_not_be_ended_yet_is_not_looked_at_without_rest(site: Site) -> None:
     """Virtual time would stand still."""
     (first,), home, world = runs(site), site.claim("db").node, site.world

@@ -35,6 +35,13 @@ async def says(controller: Controller, name: str, pattern: str, *, seconds: floa
     raise AssertionError(f"{name} never printed {pattern!r}: {printed[-400:]}")
 
 
+def with_words(request: StartRequest, words: str) -> StartRequest:
+    """On the command line of its kernel."""
+    assert request.spec.boot is not None
+    longer = replace(request.spec.boot, cmdline=f"{request.spec.boot.cmdline} {words}")
+    return replace(request, spec=replace(request.spec, boot=longer))
+
+
 async def boot(domains: Domains, request: StartRequest) -> None:
     await domains.start(request)
     await domains.resume(request.name)
@@ -83,9 +90,7 @@ async def test_a_guest_that_powers_itself_off_has_shut_down_also_when_nobody_lis
     vm: Callable[..., StartRequest],
 ) -> None:
     request = vm("tired")
-    assert request.spec.boot is not None
-    boot_spec = replace(request.spec.boot, cmdline=f"{request.spec.boot.cmdline} vcl.poweroff=1")
-    request = replace(request, spec=replace(request.spec, boot=boot_spec))
+    request = with_words(request, "vcl.poweroff=1")
     await boot(domains, request)
     assert await domains.gone("tired", request.uid) == Gone(exit=ExitReason.SHUTDOWN)
     # A daemon that was started afterwards finds the reason in libvirt's log.
@@ -247,11 +252,8 @@ async def test_an_agent_that_may_not_freeze_has_nothing_to_thaw(
     controller: Controller, domains: Domains, vm: Callable[..., StartRequest]
 ) -> None:
     request, guest = vm("refuses"), controller.guest
-    assert request.spec.boot is not None
     assert isinstance(guest, GuestFreezer)
-    cmdline = f"{request.spec.boot.cmdline} vcl.blocked=guest-fsfreeze-freeze,guest-fsfreeze-thaw"
-    spec = replace(request.spec, boot=replace(request.spec.boot, cmdline=cmdline))
-    await boot(domains, replace(request, spec=spec))
+    await boot(domains, with_words(request, "vcl.blocked=guest-fsfreeze-freeze,guest-fsfreeze-thaw"))
     await says(controller, "refuses", "tick 1")
 
     async def has_an_agent() -> bool | None:
@@ -268,11 +270,8 @@ async def test_a_guest_that_reboots_while_its_agent_is_asked_was_not_silent(
     controller: Controller, domains: Domains, vm: Callable[..., StartRequest]
 ) -> None:
     request, guest = vm("reboots"), controller.guest
-    assert request.spec.boot is not None
     assert isinstance(guest, GuestPinger)
-    cmdline = f"{request.spec.boot.cmdline} vcl.silent=8"
-    spec = replace(request.spec, boot=replace(request.spec.boot, cmdline=cmdline))
-    await boot(domains, replace(request, spec=spec))
+    await boot(domains, with_words(request, "vcl.silent=8"))
     await says(controller, "reboots", "agent falls silent")
     assert (await domains.seen("reboots")).agent_connected
     asked = asyncio.create_task(guest.ping("reboots", timeout=20.0))
