@@ -272,7 +272,7 @@ async def test_a_guest_that_reboots_while_its_agent_is_asked_was_not_silent(
     request, guest = vm("reboots"), controller.guest
     assert isinstance(guest, GuestPinger)
     await boot(domains, with_words(request, "vcl.silent=8"))
-    await says(controller, "reboots", "agent falls silent")
+    await says(controller, "reboots", "agent is silent")
     assert (await domains.seen("reboots")).agent_connected
     asked = asyncio.create_task(guest.ping("reboots", timeout=20.0))
     await asyncio.sleep(2.0)
