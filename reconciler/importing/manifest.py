@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import chain, count
 from typing import Any
 
-from reconciler.domainxml.adopting.adopt import Places
+from reconciler.domainxml.adopting.adopt import Places, suggest_name
 from reconciler.resources.errors import VclError
 from reconciler.resources.images import RbdName
 from reconciler.resources.infrastructure import PoolType, RbdPool, StoragePoolSpec
@@ -49,6 +49,13 @@ class Found:
     errors: tuple[VclError, ...] = ()
 
 
+def free_name(wish: str, taken: Container[str], *ends: str) -> str:
+    """A name like the wish that is not taken: with one of `ends` behind it, or else a number, if need be."""
+    plain = suggest_name(wish)
+    further = (f"{plain[: 62 - len(end)]}-{end}" for end in chain(filter(None, ends), map(str, count(2))))
+    return next(name for name in chain([plain], further) if name not in taken)
+
+
 def with_pools(places: Places, wanted: Iterable[tuple[str, RbdName]]) -> tuple[Places, tuple[str, ...]]:
     """The places, with a StoragePool for each Ceph pool that has none, and the names of the new ones.
 
@@ -61,7 +68,7 @@ def with_pools(places: Places, wanted: Iterable[tuple[str, RbdName]]) -> tuple[P
         there = {(spec.rbd.pool, spec.rbd.namespace) for spec in pools.values() if spec.rbd is not None}
         if (image.pool, image.namespace) in there:
             continue
-        free = next(each for each in chain([name], (f"{name}-{n}" for n in count(2))) if each not in pools)
+        free = free_name(name, pools)
         pools[free] = StoragePoolSpec(
             type=PoolType.RBD, rbd=RbdPool(pool=image.pool, namespace=image.namespace)
         )

@@ -314,3 +314,8 @@ def canonical(client: str) -> str:
     for prefix in ("v1:", "v2:", "any:"):
         client = client.removeprefix(prefix)
     return client
+
+
+def is_secret(parameter: str) -> bool:
+    """Whether the value of a fence agent's parameter is not to be shown."""
+    return any(word in parameter.lower() for word in ("passw", "secret", "token", "key", "community"))

@@ -23,7 +23,7 @@ from reconciler.adapters.host.subprocesses import Finished, run
 from reconciler.planning.fencing.agents import misread
 from reconciler.ports.fencer import Guard
 from reconciler.resources.errors import FenceFailed, InvalidInput
-from reconciler.resources.fencing import FenceMethod, FenceOrder, PoweredOff, Proof
+from reconciler.resources.fencing import FenceMethod, FenceOrder, PoweredOff, Proof, is_secret
 
 ON, OFF = 0, 2
 LOOK = 1.0
@@ -37,7 +37,6 @@ CURE = "correct `fencing` in the node's manifest: name an agent that switches th
 
 _OWN = frozenset({"agent", "action", PASSWORD_FILE})
 _NEEDS_IP = re.compile(r"fence_(ipmilan|ipmilanplus|idrac|ilo[0-9a-z_]*|imm|redfish|apc|apc_snmp|eaton_snmp)")
-_SECRET = re.compile(r"passw|secret|token|key", re.IGNORECASE)
 
 
 class AgentFencer:
@@ -195,7 +194,7 @@ def _with_password(settings: Mapping[str, str]) -> Mapping[str, str]:
 def _censored(said: str, settings: Mapping[str, str]) -> str:
     """Without the secrets, before anything is cut off or joined."""
     for key, secret in settings.items():
-        if _SECRET.search(key) and secret and key != PASSWORD_FILE:
+        if is_secret(key) and secret and key != PASSWORD_FILE:
             said = said.replace(secret, "***")
     return said
 

@@ -158,6 +158,12 @@ def score(text: str) -> int:
     return sign * min(int(plain), 1_000_000) if plain.isdecimal() else 0
 
 
+def flag(values: Mapping[str, str], key: str, *, default: bool) -> bool:
+    """A boolean of Pacemaker, in any of its spellings."""
+    opposite = ("false", "no", "n", "off", "0") if default else ("true", "yes", "y", "on", "1")
+    return default != (values.get(key, "").lower() in opposite)
+
+
 def seconds(text: str) -> float:
     """A time such as 90, 90s or 2min; 0 for what is none."""
     found = re.fullmatch(r"\s*([0-9]+)\s*([a-z]*)\s*", text)

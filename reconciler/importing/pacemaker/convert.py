@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from reconciler.domainxml.adopting.adopt import Places, adopt, suggest_name
+from reconciler.domainxml.adopting.adopt import Places, adopt
 from reconciler.domainxml.read import describe_xml
-from reconciler.importing.manifest import Found, Manifest, pool_manifests, with_pools
-from reconciler.importing.pacemaker.cib import Cib, Primitive
+from reconciler.importing.manifest import Found, Manifest, free_name, pool_manifests, with_pools
+from reconciler.importing.pacemaker.cib import Cib, Primitive, flag, score
 from reconciler.importing.pacemaker.fencing import fencing_notes
 from reconciler.importing.pacemaker.rules import translate
 from reconciler.resources.errors import InvalidInput, VclError
@@ -42,13 +42,14 @@ def convert(cib: Cib, domains: Mapping[str, str], places: Places, *, kept: bool)
             except VclError as error:
                 errors.append(InvalidInput(f"{config}: {error.message}", cure=f"resource {vm.id} needs it"))
     images = [RbdName.parse(disk.source) for each in facts.values() for disk in each.disks]
-    wanted = [(suggest_name(image.pool), image) for image in images if image is not None]
+    wanted = [(image.pool, image) for image in images if image is not None]
     places, made = with_pools(places, wanted)
     manifests: dict[str, Manifest] = {}
     for vm in cib.vms:
         if vm.id in facts:
+            name = free_name(facts[vm.id].name, {each.name for each in manifests.values()})
             try:
-                manifests[vm.id] = _vm(vm, facts[vm.id].name, domains, places, cib.source, kept=kept)
+                manifests[vm.id] = _vm(vm, name, domains, places, cib.source, kept=kept)
             except VclError as error:
                 errors.append(InvalidInput(f"resource {vm.id}: {error.message}", cure=error.cure))
     rules = translate(cib, {id: manifest.name for id, manifest in manifests.items()})
@@ -66,13 +67,11 @@ def convert(cib: Cib, domains: Mapping[str, str], places: Places, *, kept: bool)
 
 
 def _vm(
-    vm: Primitive, domain: str, domains: Mapping[str, str], places: Places, source: str, *, kept: bool
+    vm: Primitive, name: str, domains: Mapping[str, str], places: Places, source: str, *, kept: bool
 ) -> Manifest:
     runs = vm.meta.get("target-role", "Started").lower() != "stopped"
     strategy = RunStrategy.ALWAYS if runs and kept else RunStrategy.MANUAL
-    adopted = adopt(
-        domains[vm.parameters["config"]], places, name=suggest_name(domain), run_strategy=strategy
-    )
+    adopted = adopt(domains[vm.parameters["config"]], places, name=name, run_strategy=strategy)
     remarks = [*_remarks(vm, runs=runs, kept=kept)]
     if adopted.uuid:
         remarks.append("the guest gets another UUID; `vcl adopt` would keep it, and the guest running")
@@ -89,12 +88,11 @@ def _vm(
 def _fields(vm: Primitive) -> dict[str, Any]:
     """What the resource says besides the domain."""
     found: dict[str, Any] = {}
-    priority = vm.meta.get("priority", "0").removeprefix("+")
-    if priority.removeprefix("-").isdecimal() and int(priority):
-        found["priority"] = int(priority)
+    if priority := score(vm.meta.get("priority", "0")):
+        found["priority"] = priority
     if vm.stop:
         found["terminationGracePeriodSeconds"] = min(int(vm.stop), 86400)
-    if vm.meta.get("allow-migrate", "false").lower() not in ("true", "yes", "on", "1"):
+    if not flag(vm.meta, "allow-migrate", default=False):
         found["evictionStrategy"] = "Stop"
     return found
 
@@ -104,7 +102,7 @@ def _remarks(vm: Primitive, *, runs: bool, kept: bool) -> Iterator[str]:
         yield "it was stopped (target-role): only `vcl start` starts it"
     elif not kept:
         yield "only `vcl start` starts it, until runStrategy is Always: Pacemaker may still run it"
-    if vm.meta.get("is-managed", "true") == "false" or vm.meta.get("maintenance") == "true":
+    if not flag(vm.meta, "is-managed", default=True) or flag(vm.meta, "maintenance", default=False):
         yield "Pacemaker did not manage it; vcl will"
     if vm.ruled:
         yield "values that hold only by a rule are left out"

@@ -7,13 +7,14 @@ import re
 from collections.abc import Iterator
 
 from reconciler.importing.pacemaker.cib import Cib, Primitive
+from reconciler.resources.fencing import is_secret
 
-_SECRETS = ("password", "passwd")
+_PASSWORDS = ("password", "passwd")
 _OTHERS = ("pcmk_", "password_script", "passwd_script", "action", "delay")
 
 
 def fencing_notes(cib: Cib) -> Iterator[str]:
-    """What to write for each node that a device switches off."""
+    """What to write for each node that a device switches off. Secrets stay out: everybody reads comments."""
     for device in cib.resources.values():
         if not device.agent.startswith("stonith:"):
             continue
@@ -25,10 +26,10 @@ def fencing_notes(cib: Cib) -> Iterator[str]:
         for node, plug in nodes:
             settings = {"agent": agent, **({"plug": plug} if plug else {})}
             for key, value in device.parameters.items():
-                if key in _SECRETS:
+                if key in _PASSWORDS:
                     settings["passwordFile"] = "/etc/vcl/bmc.password"
                 elif not key.startswith(_OTHERS):
-                    settings[key] = value
+                    settings[key] = "***" if is_secret(key) else value
             said = ", ".join(f"{key}: {json.dumps(value)}" for key, value in settings.items())
             yield f"stonith {device.id}: write into Node {node}'s manifest:\nspec: {{fencing: {{{said}}}}}"
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 import re
 import xml.etree.ElementTree as ET
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import combinations, pairwise, product
 from typing import Any
 
-from reconciler.domainxml.adopting.adopt import suggest_name
-from reconciler.importing.manifest import Manifest
-from reconciler.importing.pacemaker.cib import Cib, score
+from reconciler.importing.manifest import Manifest, free_name
+from reconciler.importing.pacemaker.cib import Cib, flag, score
 from reconciler.resources.kinds import Kind
 
 _ALWAYS = 1_000_000
@@ -25,12 +25,14 @@ _EXPRESSIONS = {"eq": "In", "ne": "In", "defined": "Exists", "not_defined": "Exi
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rules:
-    """`after`: the VMs that each one starts after. `names`: the VM of each resource that is one."""
+    """`after`: the VMs that each one starts after. `names`: the VM of each resource that is one.
+    `allowed`: the nodes that each VM is invited to; None stands for nodes that have no names here."""
 
     cib: Cib
     names: Mapping[str, str]
     manifests: list[Manifest] = field(default_factory=list)
     after: dict[str, list[str]] = field(default_factory=dict)
+    allowed: dict[str, list[str | None]] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
 
     def add(self, id: str, spec: dict[str, Any], *remarks: str) -> None:
@@ -38,12 +40,15 @@ class Rules:
         self.manifests.append(
             Manifest(
                 kind=Kind.PLACEMENT_CONSTRAINT,
-                name=suggest_name(id),
+                name=free_name(id, {each.name for each in self.manifests}),
                 spec=spec,
                 source=self.cib.source,
                 remarks=remarks,
             )
         )
+
+    def leave_out(self, id: str, why: str) -> None:
+        self.notes.append(f"constraint {id} is left out: {why}")
 
     def members(self, ids: Sequence[str]) -> list[str]:
         """Resources with groups as their members."""
@@ -54,14 +59,13 @@ class Rules:
         found = self.members(resources)
         others = [each for each in found if each not in self.names]
         if others:
-            self.notes.append(f"constraint {id} is left out: {', '.join(others)} is no VM here")
+            self.leave_out(id, f"{', '.join(others)} is no VM here")
         return [] if others else [self.names[each] for each in found]
 
 
 def translate(cib: Cib, names: Mapping[str, str]) -> Rules:
     """All constraints, and what groups mean."""
     rules = Rules(cib=cib, names=names)
-    allowed: dict[str, list[str]] = {}
     for group, members in cib.groups.items():
         vms = [names[each] for each in members if each in names]
         if len(vms) > 1:
@@ -72,7 +76,7 @@ def translate(cib: Cib, names: Mapping[str, str]) -> Rules:
     for element in cib.constraints:
         match element.tag:
             case "rsc_location":
-                _location(rules, element, allowed)
+                _location(rules, element)
             case "rsc_colocation":
                 _colocation(rules, element)
             case "rsc_order":
@@ -81,10 +85,21 @@ def translate(cib: Cib, names: Mapping[str, str]) -> Rules:
                 rules.notes.append(
                     f"{element.tag} {element.get('id', '')} has no equal here, and is left out"
                 )
-    for vm, nodes in allowed.items():
-        spec = {"type": "NodeAffinity", "vms": {"names": [vm]}, "nodes": {"names": nodes}}
-        rules.add(f"{vm}-nodes", spec, "the cluster was opt-in (symmetric-cluster=false): only these nodes")
+    if not flag(cib.properties, "symmetric-cluster", default=True):
+        _opt_in(rules)
     return rules
+
+
+def _opt_in(rules: Rules) -> None:
+    """Each VM runs only where it is invited to."""
+    why = "the cluster was opt-in (symmetric-cluster=false)"
+    for vm in rules.names.values():
+        nodes = list(dict.fromkeys(rules.allowed.get(vm, [None])))
+        if None in nodes:
+            rules.notes.append(f"{vm} may run on any node: {why}, but has no list of nodes for it")
+        else:
+            spec = {"type": "NodeAffinity", "vms": {"names": [vm]}, "nodes": {"names": nodes}}
+            rules.add(f"{vm}-nodes", spec, f"{why}: only these nodes")
 
 
 def _resources(element: ET.Element, *attributes: str) -> list[str]:
@@ -105,30 +120,34 @@ def _strength(value: int) -> dict[str, Any]:
     return {"enforcement": "Preferred", "weight": max(1, min(100, value))}
 
 
-def _location(rules: Rules, element: ET.Element, allowed: dict[str, list[str]]) -> None:
+def _location(rules: Rules, element: ET.Element) -> None:
     id, pattern = element.get("id", "?"), element.get("rsc-pattern")
-    resources = _resources(element, "rsc")
-    if pattern is not None:
-        resources = [each for each in rules.names if re.search(pattern, each)]
-    vms = rules.vms(id, resources)
+    vms = rules.vms(id, _resources(element, "rsc") if pattern is None else _matching(rules, id, pattern))
     if not vms:
         return
     node = element.get("node")
-    if node is not None:
-        value = score(element.get("score", "0"))
-        if rules.cib.properties.get("symmetric-cluster", "true") == "false" and value >= 0:
-            for vm in vms:
-                allowed.setdefault(vm, []).append(node)
-        _place(rules, id, vms, {"names": [node]}, value)
-        return
-    for rule in element.findall("rule"):
-        nodes, flip = _nodes(rule)
-        if nodes is None or "score" not in rule.attrib:
-            rules.notes.append(
-                f"constraint {id} is left out: write its rule as a PlacementConstraint yourself"
-            )
+    for part in element.findall("rule") if node is None else [element]:
+        nodes, flip = _nodes(part) if node is None else ({"names": [node]}, False)
+        value = score(part.get("score", "0"))
+        if nodes is None or "score" not in part.attrib:
+            rules.leave_out(id, "write its rule as a PlacementConstraint yourself")
+            nodes = None
         else:
-            _place(rules, id, vms, nodes, score(rule.get("score", "0")), flip=flip)
+            _place(rules, id, vms, nodes, value, flip=flip)
+        for vm in vms if value >= 0 else ():
+            rules.allowed.setdefault(vm, []).extend(
+                nodes.get("names", [None]) if nodes and not flip else [None]
+            )
+
+
+def _matching(rules: Rules, id: str, pattern: str) -> list[str]:
+    """The VMs of a pattern, which is about groups and not their members; `!` turns it round."""
+    if "[:" not in pattern:  # Python has no classes such as [:alpha:]
+        with suppress(re.error):
+            found, turned = re.compile(pattern.removeprefix("!")).search, pattern.startswith("!")
+            return [vm for vm in rules.names if bool(found(rules.cib.resources[vm].group or vm)) != turned]
+    rules.leave_out(id, "its pattern cannot be read here; write it as a PlacementConstraint yourself")
+    return []
 
 
 def _nodes(rule: ET.Element) -> tuple[dict[str, Any] | None, bool]:
@@ -139,7 +158,8 @@ def _nodes(rule: ET.Element) -> tuple[dict[str, Any] | None, bool]:
     name, value = expression.get("attribute", ""), expression.get("value", "")
     operation = expression.get("operation", "")
     flip = operation in ("ne", "not_defined")
-    if operation not in _EXPRESSIONS or (name.startswith("#") and name != "#uname"):
+    literal = expression.get("value-source", "literal") == "literal"
+    if not literal or operation not in _EXPRESSIONS or (name.startswith("#") and name != "#uname"):
         return None, flip
     if name == "#uname":
         return ({"names": [value]} if value else None), flip
@@ -164,23 +184,38 @@ def _place(
 
 
 def _colocation(rules: Rules, element: ET.Element) -> None:
-    id, value = element.get("id", "?"), score(element.get("score", "INFINITY"))
-    vms = rules.vms(id, _resources(element, "rsc", "with-rsc"))
-    if len(vms) < 2 or value == 0:
+    """A set may have its own score, and binds its members to each other only when it is sequential."""
+    id, sets = element.get("id", "?"), element.findall("resource_set")
+    given = element.get("score", "0")
+    values = {score(each.get("score", given)) for each in sets or [element]}
+    if len(sets) > 1 and (values != {score(given)} or score(given) < 0):
+        rules.leave_out(id, "write what its sets mean as PlacementConstraints yourself")
+        return
+    (value,), resources = values, _resources(element, "rsc", "with-rsc")
+    vms = rules.vms(id, resources)
+    if len(vms) < 2 or value == 0 or (len(sets) == 1 and not _sequential(sets[0])):
         return
     if element.get("node-attribute", "#uname") != "#uname":
-        rules.notes.append(f"constraint {id} is left out: it is about groups of nodes; see `type: Spread`")
+        rules.leave_out(id, "it is about groups of nodes; see `type: Spread`")
         return
+    spec = {"type": "Affinity" if value > 0 else "AntiAffinity"}
     strength = {} if abs(value) >= _ALWAYS else _strength(abs(value))
-    rules.add(id, {"type": "Affinity" if value > 0 else "AntiAffinity", **strength, "vms": {"names": vms}})
+    sides = [rules.vms(id, [each]) for each in resources]
+    pairs = [list(pair) for one, other in combinations(sides, 2) for pair in product(one, other)]
+    for names in pairs if value < 0 and len(vms) > len(sides) else [vms]:  # a group stays together
+        rules.add(id, {**spec, **strength, "vms": {"names": names}})
+
+
+def _sequential(resource_set: ET.Element) -> bool:
+    return flag(resource_set.attrib, "sequential", default=True)
 
 
 def _order(rules: Rules, element: ET.Element) -> None:
     """Sets that start at once (`sequential=false`) are told: a chain would say more than they do."""
-    id = element.get("id", "?")
-    loose = any(each.get("sequential") == "false" for each in element.findall("resource_set"))
+    id, sets = element.get("id", "?"), element.findall("resource_set")
     actions = {element.get("first-action", "start"), element.get("then-action", "start")}
-    if loose or actions != {"start"} or element.get("kind") == "Serialize":
-        rules.notes.append(f"constraint {id} is left out: write `startAfter` into its VMs yourself")
+    actions |= {each.get("action", "start") for each in sets}
+    if not all(map(_sequential, sets)) or actions != {"start"} or element.get("kind") == "Serialize":
+        rules.leave_out(id, "write `startAfter` into its VMs yourself")
         return
     _chain(rules, rules.vms(id, _resources(element, "first", "then")))

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from reconciler.domainxml.adopting.adopt import adopt, suggest_name
+from reconciler.domainxml.adopting.adopt import adopt
 from reconciler.domainxml.elements import add, child
 from reconciler.domainxml.parse import serialize
 from reconciler.importing.manifest import Manifest
@@ -41,7 +41,7 @@ def images_of(configs: Sequence[Config], storages: Mapping[str, Storage]) -> Ite
             name, _, volume = options(value, "file").get("file", "").partition(":")
             image = storages[name].image(volume) if name in storages and _DRIVE.fullmatch(key) else None
             if image is not None:
-                yield suggest_name(name), image
+                yield name, image
 
 
 def convert(config: Config, name: str, around: Around, *, kept: bool) -> Manifest:

@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from itertools import chain, count
 
-from reconciler.domainxml.adopting.adopt import Places, suggest_name
-from reconciler.importing.manifest import Found, Manifest, pool_manifests, pool_of, with_pools
+from reconciler.domainxml.adopting.adopt import Places
+from reconciler.importing.manifest import Found, Manifest, free_name, pool_manifests, pool_of, with_pools
 from reconciler.importing.proxmox.config import Config, on, options
 from reconciler.importing.proxmox.convert import convert, images_of
 from reconciler.importing.proxmox.draft import Around
@@ -51,9 +50,7 @@ def _names(configs: Sequence[Config]) -> list[str]:
     """Proxmox lets two guests have one name: the later ones get their number behind it."""
     names: list[str] = []
     for config in configs:
-        plain = suggest_name(config.values.get("name") or f"vm{config.id}")
-        further = (f"{plain}-{number}" for number in chain([config.id] if config.id else [], count(2)))
-        names.append(next(name for name in chain([plain], further) if name not in names))
+        names.append(free_name(config.values.get("name") or f"vm{config.id}", names, config.id))
     return names
 
 
