@@ -13,6 +13,9 @@ from reconciler.resources.images import RbdName
 from reconciler.resources.infrastructure import PoolType, RbdPool, StoragePoolSpec
 from reconciler.resources.kinds import Kind
 
+LONGEST_STOP = 86400
+"""The most that `terminationGracePeriodSeconds` may be."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Manifest:

@@ -6,6 +6,7 @@ import re
 from enum import StrEnum
 
 from reconciler.importing.proxmox.storage import is_storages
+from reconciler.resources.encodings import decode
 from reconciler.resources.errors import InvalidInput
 
 _ROOT = re.compile(r"(?:<\?.*?\?>|<!--.*?-->|\s)*<([A-Za-z_-]+)", re.DOTALL)
@@ -23,12 +24,10 @@ class FileKind(StrEnum):
 
 def read_text(data: bytes, source: str) -> str:
     """The text with plain line ends. Raises InvalidInput for what is no text."""
-    marked = data.startswith((b"\xff\xfe", b"\xfe\xff"))
-    try:
-        text = data.decode("utf-16" if marked else "utf-8-sig")
-    except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        raise InvalidInput(f"{source}:{line}: this is not UTF-8 text", cure="save it as UTF-8") from error
+    text, wrong = decode(data)
+    if wrong is not None:
+        line = wrong.sound.count("\n") + 1
+        raise InvalidInput(f"{source}:{line}: {wrong.message}")
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import shlex
+import re
 from typing import Any
 
 import pytest
@@ -64,41 +64,29 @@ def test_a_pool_that_the_cluster_has_is_used() -> None:
     assert vm.spec["disks"] == [{"name": "scsi0", "image": "vm-100-disk-0", "bus": "scsi"}]
 
 
-@pytest.mark.parametrize(
-    ("volume", "command"),
-    [
-        (
-            "local-lvm:vm-100-disk-1",
-            "ssh root@PROXMOX-HOST 'f=$(pvesm path local-lvm:vm-100-disk-1); lvchange -ay $f; cat $f'",
-        ),
-        (
-            "local:100/vm-100-disk-1.raw",
-            "ssh root@PROXMOX-HOST 'cat $(pvesm path local:100/vm-100-disk-1.raw)'",
-        ),
-    ],
-)
-def test_a_disk_elsewhere_waits_for_its_copy_and_the_command_is_told(volume: str, command: str) -> None:
-    vm = guest(f"virtio1: {volume},size=20G")
+def test_a_disk_elsewhere_waits_for_its_copy_and_the_command_is_told() -> None:
+    vm = guest("virtio1: local-lvm:vm-100-disk-1,size=20G")
     assert vm.spec["disks"][1] == {"name": "virtio1", "pool": "ceph"}  # no size: nothing blank is ever made
-    assert f"{command} | rbd import - vms/pve/web.virtio1" in told(vm)
+    assert "rbd rename vms/pve/web.virtio1.part vms/pve/web.virtio1 " in told(vm)
 
 
-def test_a_volumes_name_stays_a_name_in_the_commands() -> None:
-    ((command,),) = (
-        each.splitlines()[1:] for each in guest("virtio1: local:100/a$(id);b.raw").remarks if "ssh" in each
-    )
-    words = shlex.split(command)
-    assert words[:2] == ["ssh", "root@PROXMOX-HOST"]
-    assert words[3:] == ["|", "rbd", "import", "-", "vms/pve/web.virtio1"]
-    assert shlex.split(words[2].removeprefix("cat $(").removesuffix(")")) == [
-        "pvesm",
-        "path",
-        "local:100/a$(id);b.raw",
-    ]
+@pytest.mark.parametrize(
+    ("drive", "format"),
+    [("/srv/a.qcow2", "qcow2"), ("/dev/vg/a,format=qcow2", "qcow2"), ("/srv/a.img", "raw")],
+)
+def test_a_disk_that_is_named_by_its_path_keeps_its_format(drive: str, format: str) -> None:
+    xml = guest(f"virtio1: {drive}").spec["domainXML"]
+    (disk,) = [each for each in xml.split("<disk ") if drive.partition(",")[0] in each]
+    assert f'<driver name="qemu" type="{format}"' in disk
 
 
-def test_a_qcow2_is_unpacked_on_its_way() -> None:
-    assert "qemu-img convert -O raw" in told(guest("virtio1: local:100/vm-100-disk-1.qcow2,size=20G"))
+def test_limits_stand_in_one_order_so_that_a_second_import_changes_nothing() -> None:
+    vm = guest("virtio1: /srv/a,mbps_wr=1.5,iops_rd=2,mbps_rd=3,iops_wr=4")
+    assert re.findall(r"_sec>([0-9]+)", vm.spec["domainXML"]) == ["2", "4", "3145728", "1572864"]
+
+
+def test_a_storages_values_may_stand_behind_a_tab() -> None:
+    assert parse_storages("rbd: ceph\n\tpool\tvms\n", "storage.cfg")["ceph"].options == {"pool": "vms"}
 
 
 def test_a_volume_of_an_unknown_storage_is_refused_since_it_could_be_in_ceph() -> None:
@@ -120,7 +108,7 @@ def test_a_vlan_is_a_bridge_that_is_missing_rather_than_the_wrong_network() -> N
 def test_uefi_variables_are_brought_along_in_the_size_that_the_firmware_expects() -> None:
     vm = guest("bios: ovmf", "efidisk0: ceph:vm-100-disk-9,efitype=4m,pre-enrolled-keys=1,size=528K")
     assert vm.spec["firmware"] == "uefi"
-    assert "rbd export vms/pve/vm-100-disk-9 - | head -c 540672 | rbd import - vms/pve/web.nvram" in told(vm)
+    assert "rbd export vms/pve/vm-100-disk-9 - | { head -c 540672;" in told(vm)
 
 
 def test_cloud_init_keeps_its_seed_and_so_does_not_set_the_guest_up_again() -> None:
@@ -187,9 +175,10 @@ def test_a_template_becomes_images_to_clone_from() -> None:
     assert image.spec == {"pool": "ceph", "image": "base-100-disk-0"}
 
 
-def test_a_file_reads_the_same_however_it_was_saved() -> None:
-    odd = "\ufeff\r\n" + SMALL.replace(": ", " :  ").replace(",", " , ").replace("\n", "  \r\n\r\n")
-    text = read_text(odd.encode(), "100.conf")
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
+def test_a_file_reads_the_same_however_it_was_saved(encoding: str) -> None:
+    odd = "\r\n" + SMALL.replace(": ", " :  ").replace(",", " , ").replace("\n", "  \r\n\r\n")
+    text = read_text(odd.encode(encoding), "100.conf")
     assert sort_out(text, "100.conf") is FileKind.GUEST
     assert convert(text).manifests == convert(SMALL).manifests
 
@@ -201,6 +190,10 @@ def test_a_file_reads_the_same_however_it_was_saved() -> None:
         ("cores: many\n", "100.conf:1: cores: 'many' is no whole number"),
         ("net0: bridge=vmbr0\n", "100.conf:1: net0: names no card"),
         ("scsi0: size=3G\n", "100.conf:1: scsi0: names no volume"),
+        ("bios: ovmf\nefidisk0: size=1M\n", "100.conf:2: efidisk0: names no volume"),
+        ("scsi0: ceph:a,mbps=fast\n", "100.conf:1: scsi0: mbps: 'fast' is no number"),
+        ("ostype: windows\n", "100.conf:1: ostype: 'windows' is no version of Windows"),
+        ("smbios1: base64=1,serial=x\n", "100.conf:1: smbios1: 'x' is no base64"),
     ],
 )
 def test_a_mistake_is_told_with_its_line(text: str, message: str) -> None:

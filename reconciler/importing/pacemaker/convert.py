@@ -8,7 +8,7 @@ from typing import Any
 
 from reconciler.domainxml.adopting.adopt import Places, adopt
 from reconciler.domainxml.read import describe_xml
-from reconciler.importing.manifest import Found, Manifest, free_name, pool_manifests, with_pools
+from reconciler.importing.manifest import LONGEST_STOP, Found, Manifest, free_name, pool_manifests, with_pools
 from reconciler.importing.pacemaker.cib import Cib, Primitive, flag, score
 from reconciler.importing.pacemaker.fencing import fencing_notes
 from reconciler.importing.pacemaker.rules import translate
@@ -91,7 +91,7 @@ def _fields(vm: Primitive) -> dict[str, Any]:
     if priority := score(vm.meta.get("priority", "0")):
         found["priority"] = priority
     if vm.stop:
-        found["terminationGracePeriodSeconds"] = min(int(vm.stop), 86400)
+        found["terminationGracePeriodSeconds"] = min(int(vm.stop), LONGEST_STOP)
     if not flag(vm.meta, "allow-migrate", default=False):
         found["evictionStrategy"] = "Stop"
     return found

@@ -13,7 +13,7 @@ from typing import Any
 from reconciler.domainxml.adopting.adopt import adopt
 from reconciler.domainxml.elements import add, child
 from reconciler.domainxml.parse import serialize
-from reconciler.importing.manifest import Manifest
+from reconciler.importing.manifest import LONGEST_STOP, Manifest
 from reconciler.importing.proxmox.addresses import buses
 from reconciler.importing.proxmox.config import Config, on, options
 from reconciler.importing.proxmox.copying import target, variables_command
@@ -135,7 +135,7 @@ def _with_fields(draft: Draft, spec: dict[str, Any]) -> dict[str, Any]:
         spec["disks"] = [*disks, *draft.media]
     startup = draft.options("startup", "order")  # the order is `startAfter`
     if startup.get("down", "").isdecimal():
-        spec["terminationGracePeriodSeconds"] = int(startup["down"])
+        spec["terminationGracePeriodSeconds"] = min(int(startup["down"]), LONGEST_STOP)
     if "up" in startup:
         draft.say(f"startup: no {startup['up']} s of waiting: the next VM starts as soon as this one runs")
     variables = draft.options("efidisk0", "file")
@@ -149,7 +149,9 @@ def _with_fields(draft: Draft, spec: dict[str, Any]) -> dict[str, Any]:
         return spec
     home = next((disk.get("pool") for disk in disks if not disk.get("readOnly")), None)
     to = target(draft.around.places, f"{draft.name}.nvram", home)
-    command = variables_command(draft, variables["file"], variables.get("efitype", "2m"), to)
+    command = variables_command(
+        draft, draft.volume("efidisk0", variables), variables.get("efitype", "2m"), to
+    )
     draft.say(
         "efidisk0: the UEFI variables say what to boot. Bring them along before the first start: shut the "
         f"guest down, then on a node:\n{command}"

@@ -1,6 +1,7 @@
 """The commands that bring an image into a pool of vcl's: run on a node, they read from the Proxmox host.
 
-Invariant: they make a new image and write to nothing that exists.
+Invariant: they write to no image that exists, and the new one gets its name only when it is whole.
+`rbd import` takes a broken connection for the end of the disk, and the VM would start from what had come.
 """
 
 from __future__ import annotations
@@ -29,26 +30,34 @@ def target(places: Places, image: str, home: str | None = None) -> RbdName | str
 
 def copy_command(draft: Draft, volume: str, to: RbdName | str) -> str:
     """For a disk that is on no Ceph pool."""
-    storage = draft.around.storages[volume.partition(":")[0]]
-    name = shlex.quote(volume)
-    if volume.endswith((".qcow2", ".vmdk")):
-        read = f'f=$(pvesm path {name}); qemu-img convert -O raw "$f" "$f.raw" && cat "$f.raw"'
-    elif storage.type in ("lvm", "lvmthin"):
-        read = f"f=$(pvesm path {name}); lvchange -ay $f; cat $f"
-    else:
-        read = f"cat $(pvesm path {name})"
-    return f"ssh root@{draft.around.host} {shlex.quote(read)} | {_write(to)}"
+    return _copy(_read(draft, volume), to)
 
 
 def variables_command(draft: Draft, volume: str, kind: str, to: RbdName | str) -> str:
     """For the UEFI variables, of which the guest knows what to boot."""
-    image = draft.image(volume)
-    if image is None:
-        read, _, write = copy_command(draft, volume, to).rpartition(" | ")
+    size = _VARIABLES.get(kind, _VARIABLES["2m"])
+    return _copy(f"{_read(draft, volume)} | {{ head -c {size}; cat > /dev/null; }}", to)
+
+
+def _read(draft: Draft, volume: str) -> str:
+    """Prints what the guest sees of a volume."""
+    if image := draft.image(volume):
+        return f"rbd export {shlex.quote(image.spec)} -"
+    if volume.endswith((".qcow2", ".vmdk")):
+        read = 't=$(mktemp "$f.XXXXXX"); trap "rm \\"$t\\"" EXIT; qemu-img convert -O raw "$f" "$t"; cat "$t"'
+    elif draft.around.storages[volume.partition(":")[0]].type in ("lvm", "lvmthin"):
+        read = 'lvchange -ay "$f" >&2; cat "$f"'
     else:
-        read, write = f"rbd export {shlex.quote(image.spec)} -", _write(to)
-    return f"{read} | head -c {_VARIABLES.get(kind, _VARIABLES['2m'])} | {write}"
+        read = 'cat "$f"'
+    there = f"set -e; f=$(pvesm path {shlex.quote(volume)}); {read}"
+    return f"ssh {shlex.quote(f'root@{draft.around.host}')} {shlex.quote(there)}"
 
 
-def _write(to: RbdName | str) -> str:
-    return f"cat > {shlex.quote(to)}" if isinstance(to, str) else f"rbd import - {shlex.quote(to.spec)}"
+def _copy(read: str, to: RbdName | str) -> str:
+    path = to if isinstance(to, str) else to.spec
+    whole, part = shlex.quote(path), shlex.quote(f"{path}.part")
+    if isinstance(to, str):
+        write, drop = f"cat > {part} && ln {part} {whole} && rm {part}", "rm"
+    else:
+        write, drop = f"rbd import - {part} && rbd rename {part} {whole}", "rbd rm"
+    return f"(set -o pipefail; {read} | {write} || {{ {drop} {part}; false; }})"

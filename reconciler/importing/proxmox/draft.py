@@ -50,13 +50,11 @@ class Draft:
         kind = self.config.values.get("ostype", "")
         if kind in ("w2k", "w2k3", "wxp"):
             return 5
-        return (
-            6
-            if kind in ("w2k8", "wvista")
-            else int("0" + kind.removeprefix("win"))
-            if kind[:3] == "win"
-            else 0
-        )
+        if kind in ("w2k8", "wvista"):
+            return 6
+        if kind.startswith("win") and not kind[3:].isdecimal():
+            raise self.config.wrong("ostype", f"'{kind}' is no version of Windows", "write one such as win11")
+        return int(kind[3:]) if kind.startswith("win") else 0
 
     def image(self, volume: str) -> RbdName | None:
         """The RBD image of a volume; None for one that is somewhere else. Raises InvalidInput when nothing is
@@ -78,6 +76,13 @@ class Draft:
     def options(self, key: str, first: str = "") -> dict[str, str]:
         """The same for a property string."""
         return options(self.take(key), first)
+
+    def volume(self, key: str, given: dict[str, str]) -> str:
+        """Takes it out of the options of a drive. Raises InvalidInput when they name none."""
+        found = given.pop("file", "") or given.pop("volume", "")
+        if not found:
+            raise self.config.wrong(key, "names no volume", "write STORAGE:VOLUME, or remove the line")
+        return found
 
     def numbered(self, kind: str, most: int = 32) -> list[str]:
         """The keys `net0`, `net1`, ... that there are, in this order."""

@@ -6,6 +6,7 @@ starting, and is never replaced by a blank one.
 
 from __future__ import annotations
 
+import re
 import xml.etree.ElementTree as ET
 from urllib.parse import unquote
 
@@ -54,15 +55,19 @@ def put_drives(draft: Draft) -> None:
         for key in draft.numbered(kind, most):
             cdrom = is_cdrom(draft.left[key])
             given = draft.options(key, "file")
-            file = given.pop("file", "") or given.pop("volume", "")
-            if not file:
-                raise draft.config.wrong(key, "names no volume", "write STORAGE:VOLUME, or remove the line")
+            file = draft.volume(key, given)
             disk = add(draft.devices, "disk", {"type": "file", "device": "cdrom" if cdrom else "disk"})
-            add(disk, "driver", {"name": "qemu", "type": "raw"})
+            add(disk, "driver", {"name": "qemu", "type": "raw" if cdrom else _format(file, given)})
             (_put_medium if cdrom else _put_image)(draft, disk, key, file)
             _attach(draft, disk, kind, int(key.removeprefix(kind)))
             _describe(draft, disk, key, given)
     draft.take("scsihw")
+
+
+def _format(file: str, given: dict[str, str]) -> str:
+    """A path is used as it is; a volume is raw, or is once it is copied."""
+    ending = file.rpartition(".")[2]
+    return given.get("format", ending if ending in ("qcow2", "vmdk") else "raw") if file[0] == "/" else "raw"
 
 
 def _put_medium(draft: Draft, disk: ET.Element, key: str, file: str) -> None:
@@ -172,9 +177,11 @@ def _describe(draft: Draft, disk: ET.Element, key: str, given: dict[str, str]) -
             ensure(disk, "target").attrib["rotation_rate"] = "1"
     if wwn := given.pop("wwn", ""):
         add(disk, "wwn", text=wwn.removeprefix("0x"))
-    for name in _LIMITS.keys() & given.keys():
-        tag, factor = _LIMITS[name]
-        add(ensure(disk, "iotune"), tag, text=str(int(float(given.pop(name)) * factor)))
+    for name in sorted(_LIMITS.keys() & given.keys()):
+        (tag, factor), limit = _LIMITS[name], given.pop(name)
+        if not re.fullmatch(r"[0-9]{1,15}(\.[0-9]*)?", limit):
+            raise draft.config.wrong(key, f"{name}: '{limit}' is no number", "correct it")
+        add(ensure(disk, "iotune"), tag, text=str(int(float(limit) * factor)))
     add(disk, "alias", {"name": disk_alias(key)})
     draft.say_left(key, {name: value for name, value in given.items() if name not in _UNSEEN})
 

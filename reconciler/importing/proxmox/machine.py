@@ -123,7 +123,10 @@ def _identity(draft: Draft) -> None:
         system = ensure(section(draft.root, "sysinfo"), "system")
         section(draft.root, "sysinfo").attrib["type"] = "smbios"
         for name, value in given.items():
-            text = base64.b64decode(value).decode(errors="replace") if encoded else value
+            try:
+                text = base64.b64decode(value).decode(errors="replace") if encoded else value
+            except ValueError as error:
+                raise draft.config.wrong("smbios1", f"'{value}' is no base64", "correct it") from error
             add(system, "entry", {"name": name}, text)
     generation = draft.take("vmgenid")
     if generation not in ("", "0", "1"):

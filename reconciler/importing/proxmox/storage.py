@@ -58,6 +58,6 @@ def parse_storages(text: str, source: str) -> dict[str, Storage]:
                 cure="a storage begins with a line such as 'rbd: ceph'",
             )
         else:
-            key, _, value = line.partition(" ")
-            current[key] = value.strip()
+            key = line.split()[0]
+            current[key] = line.removeprefix(key).strip()
     return found
