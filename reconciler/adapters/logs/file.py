@@ -134,14 +134,13 @@ class LogFile:
     def _append(self, data: bytes) -> None:
         """Add whole lines, or nothing. Raises OSError."""
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o755)
-        handle = self._open()
+        with contextlib.suppress(FileNotFoundError):
+            if (before := self._path.lstat().st_size) and before + len(data) > self._size:
+                self._turn_over()
+        flags = os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW
+        handle = os.open(self._path, flags, 0o600)
         try:
             before = os.fstat(handle).st_size
-            if before and before + len(data) > self._size:
-                os.close(handle)
-                self._turn_over()
-                handle = self._open()
-                before = 0
             if before and os.pread(handle, 1, before - 1) != b"\n":
                 data = b"\n" + data  # a run that was killed left half a line
             try:
@@ -152,10 +151,6 @@ class LogFile:
                 raise
         finally:
             os.close(handle)
-
-    def _open(self) -> int:
-        flags = os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW
-        return os.open(self._path, flags, 0o600)
 
     def _turn_over(self) -> None:
         for number in range(self._files - 1, 0, -1):

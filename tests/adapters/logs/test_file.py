@@ -73,6 +73,17 @@ async def test_full_files_are_turned_over_and_the_oldest_goes(tmp_path: Path) ->
     assert len(kept) >= 8
 
 
+async def test_a_file_that_cannot_be_turned_over_is_told_for_what_it_is(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    """Not as a bad descriptor: one that is closed twice may be another thread's by then."""
+    (tmp_path / "vcld.1.jsonl").mkdir()
+    for number in (1, 2):
+        await written(tmp_path, record(number), size=10, files=2)
+    assert "cannot be written: Is a directory" in caplog.text
+    assert lines(tmp_path / "vcld.jsonl") == ["message 1"]
+
+
 async def test_one_file_is_enough(tmp_path: Path) -> None:
     for number in range(1, 20):
         await written(tmp_path, record(number, "x" * 300), size=2000, files=1)
