@@ -61,6 +61,26 @@ def test_a_new_vm_replaces_none_without_asking(home: Any, visit: Any) -> None:
     page.wait_for_selector(".title >> text=web")
 
 
+def test_an_edit_deletes_nothing_without_asking(home: Any, visit: Any) -> None:
+    """Neither the VM, by another name, nor what stands beside it in its file."""
+    file = home.manifests / "web.yaml"
+    web = file.read_text()
+    file.write_text(both := f"{web}---\n{web.replace('web', 'db')}")
+    home.until(lambda: home.phase("db") == "Running")
+    page = visit(f"{home.url}/#/edit/web")
+    sign_in(page, home)
+    for text, lost in ((both.replace("web", "www"), "web"), (web, "db")):
+        write(page, text)
+        page.wait_for_selector(f"text=Saving this deletes VirtualMachine {lost}.")
+        page.click("button:has-text('Save')")
+        page.click(f"dialog:has-text('Delete VirtualMachine {lost}?') >> text=Cancel")
+        assert file.read_text() == both
+    page.click("button:has-text('Save')")
+    page.click("dialog button.danger")
+    page.wait_for_selector("text=web: unchanged")
+    assert file.read_text() == web
+
+
 def test_what_is_written_is_not_lost(home: Any, visit: Any) -> None:
     """By a link, nor because the sign-in ends meanwhile."""
     page = visit(f"{home.url}/#/edit/web")

@@ -4,6 +4,7 @@ import { ask, button, complain, confirm, post, say, vm, wordsOf } from "./api.js
 import { h } from "./dom.js";
 
 const PAUSE = 400;
+const GONE = "It is not in this file any more. A VM is stopped, and its images stay; one of another name is a new VM.";
 const NEW = `apiVersion: vcl/v1
 kind: VirtualMachine
 metadata:
@@ -25,7 +26,7 @@ export function editor(name) {
   const element = h("div", {}, h("h1", {}, name ? `Edit ${name}` : "New"),
     h("div", { class: "editor card" }, numbers, text), found, then,
     h("p", { class: "buttons" }, save, h("a", { class: "button", href: name ? `#/vm/${encodeURIComponent(name)}` : "#/" }, "Cancel")));
-  let path = null, expect = null, timer, turn = 0, crlf = false;
+  let path = null, expect = null, timer, turn = 0, crlf = false, had = [];
 
   async function load() {
     if (!name) return begin(NEW);
@@ -33,6 +34,8 @@ export function editor(name) {
     path = status.source.path;
     const content = await ask(`manifests/${path.split("/").map(encodeURIComponent).join("/")}`, { raw: true });
     expect = await digest(content);
+    const { items } = await ask("manifests");
+    had = [{ kind: "VirtualMachine", name }, ...(items.find((each) => each.path === path)?.objects ?? [])];
     begin(decoded(content));
   }
 
@@ -46,6 +49,14 @@ export function editor(name) {
 
   const written = () => (crlf ? text.value.replaceAll("\n", "\r\n") : text.value);
 
+  // What the file has defined, and would not any more. A plan does not know of it: `vcl apply` deletes nothing.
+  async function lost(content) {
+    if (!path) return [];
+    const { results } = await apply({ name: path, path, content }, true);
+    const called = (each) => `${each.kind} ${each.name}`, kept = new Set(results.map(called));
+    return [...new Set(had.map(called))].filter((each) => !kept.has(each));
+  }
+
   function soon() {
     clearTimeout(timer);
     timer = setTimeout(check, PAUSE);
@@ -56,8 +67,10 @@ export function editor(name) {
     const mine = ++turn;
     const files = [{ name: path ?? "new.yaml", content: written() }];
     const { error, ...plan } = await post("plan", { files }).catch((error) => ({ error }));
+    const gone = error?.problems ? [] : await lost(files[0].content).catch(() => []); // saving asks again
     if (mine !== turn) return;
-    error ? show(error.problems ?? [wordsOf(error)]) : show([], outcome(plan));
+    if (gone.length) show([], [`Saving this deletes ${gone.join(", ")}.`]);
+    else error ? show(error.problems ?? [wordsOf(error)]) : show([], outcome(plan));
     save.disabled = Boolean(error?.problems); // without an answer, saving it may work all the same
   }
 
@@ -92,6 +105,8 @@ export function editor(name) {
   async function store() {
     const file = { name: path ?? "new.yaml", content: written(), ...(path && { path, expect }) };
     if (!path && !(await replaces(file))) return;
+    const gone = await lost(file.content);
+    if (gone.length && !(await confirm(`Delete ${gone.join(", ")}?`, h("p", {}, GONE), "Save and delete", true))) return;
     const report = await apply(file);
     text.defaultValue = text.value;
     say(report.results.map((each) => `${each.name}: ${each.result}`).join(", "));
