@@ -58,7 +58,7 @@ def inotify(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
                 check="inotify",
                 level=Level.WARN,
                 message=f"fs.inotify.{name} is {text}; when it is used up, changes are seen 30 s late",
-                cure=f"echo fs.inotify.{name}={least} > /etc/sysctl.d/60-vcl.conf && sysctl --system",
+                cure=f"echo fs.inotify.{name}={least} >> /etc/sysctl.d/60-vcl.conf && sysctl --system",
             )
         else:
             yield Finding(check="inotify", level=Level.OK, message=f"fs.inotify.{name} is {text}")

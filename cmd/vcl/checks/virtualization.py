@@ -22,7 +22,12 @@ GUESTS_SETTINGS = (
     "/etc/default/libvirt-guests",
     "/etc/sysconfig/libvirt-guests",
     "/etc/conf.d/libvirt-guests",
+    "/etc/libvirt/libvirt-guests.conf",
 )
+_SYSTEMD_GUESTS = ("systemctl disable --now", "ON_BOOT=start", ("ON_BOOT=ignore", "ON_SHUTDOWN=shutdown"))
+_OPENRC_GUESTS = ("rc-update del", "LIBVIRT_START=yes", ("LIBVIRT_START=no", "LIBVIRT_SHUTDOWN=shutdown"))
+"""How libvirt-guests is disabled, what makes it start guests, and what makes it harmless. Gentoo has a script
+of its own for OpenRC."""
 
 
 def qemu(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
@@ -167,22 +172,21 @@ def libvirt_guests(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     """libvirt-guests suspends or stops domains at shutdown, and resumes them at boot, behind vcl's back."""
     told = machine.run(["systemctl", "is-enabled", "libvirt-guests.service"])
     enabled = told is not None and told.code == 0 and told.text.strip() == "enabled"
-    enabled = enabled or any(machine.path("/etc/runlevels").glob("*/libvirt-guests"))
-    if not enabled:
+    if not enabled and not any(machine.path("/etc/runlevels").glob("*/libvirt-guests")):
         yield Finding(check="libvirt-guests", level=Level.OK, message="libvirt-guests is not enabled")
         return
     settings = "\n".join(machine.text(name) or "" for name in GUESTS_SETTINGS)
     said = {line.strip().replace('"', "").replace("'", "") for line in settings.splitlines()}
-    if {"ON_BOOT=ignore", "ON_SHUTDOWN=shutdown"} <= said:
+    disable, start, harmless = _SYSTEMD_GUESTS if enabled else _OPENRC_GUESTS
+    if said.issuperset(harmless):
         message = "libvirt-guests shuts guests down with the host, and starts none"
         yield Finding(check="libvirt-guests", level=Level.OK, message=message)
         return
-    starts = "ON_BOOT=start" in said
+    starts = start in said
     yield Finding(
         check="libvirt-guests",
         level=Level.FAIL if starts else Level.WARN,
         message="libvirt-guests is enabled: it suspends or stops guests when the host shuts down"
         + (", and starts them at boot, though vcl may run them elsewhere by then" if starts else ""),
-        cure="systemctl disable --now libvirt-guests (OpenRC: rc-update del libvirt-guests), or set "
-        "ON_BOOT=ignore and ON_SHUTDOWN=shutdown for it",
+        cure=f"{disable} libvirt-guests, or set {' and '.join(harmless)} for it",
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -171,9 +172,36 @@ def test_libvirt_guests_that_starts_guests_is_a_failure(well: Machine) -> None:
     assert bad(machine) == [("libvirt-guests", Level.FAIL)]
 
 
-def test_libvirt_guests_that_only_shuts_guests_down_is_fine(well: Machine) -> None:
-    written("/etc/default/libvirt-guests", 'ON_BOOT=ignore\nON_SHUTDOWN="shutdown"\n')(well)
+@pytest.mark.parametrize("file", ["/etc/default/libvirt-guests", "/etc/libvirt/libvirt-guests.conf"])
+def test_libvirt_guests_that_only_shuts_guests_down_is_fine(well: Machine, file: str) -> None:
+    written(file, 'ON_BOOT=ignore\nON_SHUTDOWN="shutdown"\n')(well)
     assert bad(with_command(well, "systemctl", Ran(code=0, text="enabled\n"))) == []
+
+
+@pytest.mark.parametrize(
+    ("settings", "level"),
+    [
+        ("ON_BOOT=ignore\nON_SHUTDOWN=shutdown\n", Level.WARN),
+        ('LIBVIRT_START="no"\nLIBVIRT_SHUTDOWN="shutdown"\n', Level.OK),
+        ("LIBVIRT_START=yes\n", Level.FAIL),
+    ],
+)
+def test_libvirt_guests_of_openrc_has_settings_of_its_own(well: Machine, settings: str, level: Level) -> None:
+    written("/etc/runlevels/default/libvirt-guests", "")(well)
+    written("/etc/conf.d/libvirt-guests", settings)(well)
+    (found,) = examine(well, VCLD, ["libvirt-guests"])
+    assert found.level is level
+    assert ("LIBVIRT_START=no" in found.cure) == (level is not Level.OK)
+
+
+def test_the_cure_for_one_limit_of_inotify_does_not_undo_the_other(well: Machine, tmp_path: Path) -> None:
+    for name in ("max_user_watches", "max_user_instances"):
+        written(f"/proc/sys/fs/inotify/{name}", "10")(well)
+    for found in examine(well, VCLD, ["inotify"]):
+        command = found.cure.removesuffix(" && sysctl --system").replace("/etc/sysctl.d/", "")
+        subprocess.run(command, shell=True, cwd=tmp_path, check=True)
+    settings = (tmp_path / "60-vcl.conf").read_text().split()
+    assert settings == ["fs.inotify.max_user_watches=8192", "fs.inotify.max_user_instances=64"]
 
 
 @pytest.mark.parametrize(
