@@ -4,7 +4,7 @@ It knows the reasons that a random run gives, not all that there are. For an end
 stop or, once, to restart; a manifest has it off, or lets another VM take its place; or its node is fenced,
 drained, shut down, or cut from the store. For a move: a person asks for it, a rebalancing has it, or one of
 its two nodes is drained or brought back. A daemon may act on old news, so a reason counts for a while after
-its end.
+its end; and a drain for good for a guest that it has told to end, which nobody can take back.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import MigrationRecord
 from reconciler.resources.rebalancing import RebalancePhase, RebalanceRecord
-from reconciler.resources.records import Intent, NodeIntent, SpecRecord, load
+from reconciler.resources.records import Claim, Intent, NodeIntent, SpecRecord, load
 from reconciler.resources.transactions import Txn
 from reconciler.sim.guests.guests import Guest, Life
 from reconciler.sim.scenarios.disk_audit import SPECS, Read
@@ -42,6 +42,8 @@ class RestAudit:
         """By host and incarnation."""
         self._told: set[str] = set()
         """The VMs whose last guest vcl has ended."""
+        self._drained: set[str] = set()
+        """The VMs whose present guest is told to end, and was while its node was drained."""
         self._moves: set[str] = set()
         self._living: set[str] = set()
         self._standing: set[str] = set()
@@ -91,12 +93,20 @@ class RestAudit:
             vm, older = put.key.removeprefix(STATUS), self._cluster.world.storage.times_put_back
             if vm in self._told and BY_ITSELF.encode() in put.value and not older:
                 self.broken.append(f"vm {vm} was ended by vcl, and is left off as if by itself")
+            if put.key.startswith(keys.CLAIMS):
+                self._claimed(put.key.removeprefix(keys.CLAIMS), load(Claim, put.value))
             if put.key.startswith(keys.MIGRATIONS) and put.key not in self._moves:
                 self._moves.add(put.key)
                 move = load(MigrationRecord, put.value)
                 reasons = OF_NODES + move.source, OF_NODES + move.target, keys.REBALANCE + move.vm
                 if by_master and not self._any(*reasons):
                     self.broken.append(f"vm {move.vm} is moved from {move.source} for nothing")
+
+    def _claimed(self, vm: str, claim: Claim) -> None:
+        if not (claim.cut_short and claim.node):
+            self._drained.discard(vm)
+        elif self._any(OF_NODES + claim.node):
+            self._drained.add(vm)
 
     def look(self, hosts: Mapping[str, Sequence[Guest]]) -> None:
         """At the guests of each host, whenever one has changed."""
@@ -123,8 +133,8 @@ class RestAudit:
     def _has_reason(self, host: str, guest: Guest) -> bool:
         names = [node for node, each in self._cluster.nodes.items() if each == host]
         of_node = [key for node in names for key in (keys.fence(node), OF_NODES + node)]
-        gone = guest.uid not in self._living
-        if gone or self._any(guest.uid, OF_VMS + guest.name, host, *of_node) or self._is_cut(host):
+        goes = guest.uid not in self._living or guest.name in self._drained
+        if goes or self._any(guest.uid, OF_VMS + guest.name, host, *of_node) or self._is_cut(host):
             return True
         asked = guest.name in self._to_restart
         self._to_restart.discard(guest.name)

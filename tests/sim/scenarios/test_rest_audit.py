@@ -15,6 +15,7 @@ from reconciler.planning.guests.view import VmView
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources.rebalancing import RebalanceScope
 from reconciler.resources.records import Claim, NodeIntent
+from reconciler.sim.guests.guests import ALL, Faults, GuestFaults
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.rest_audit import LATE
@@ -93,6 +94,18 @@ def test_a_person_may_move_a_guest(people: People) -> None:
 def test_a_drain_may_move_a_guest(people: People) -> None:
     source = people.home("web")
     ask_of_node(people.cluster, "r1", NodeVerb.DRAIN, source)
+    moves(people, source)
+
+
+def test_a_guest_that_a_drain_has_told_to_end_may_take_long_also_when_that_is_undone(people: People) -> None:
+    source = people.home("web")
+    people.save("web", vm("web", ROOT, evictionStrategy="Stop").replace("Seconds: 2", "Seconds: 45"))
+    people.cluster.hosts[source].suffer(Faults(guests={ALL: GuestFaults(refuses_shutdown=True)}))
+    ask_of_node(people.cluster, "r1", NodeVerb.DRAIN, source)
+    people.says("web", "waiting for the guest to power off")
+    ask_of_node(people.cluster, "r1", NodeVerb.UNCORDON, source)
+    people.world.run_for(LATE + 1.0)
+    assert people.home("web") == source
     moves(people, source)
 
 
