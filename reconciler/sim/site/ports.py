@@ -142,9 +142,13 @@ class _Lifecycle(LentLifecycle):
         if names and not self._site.reaches(self._host):
             await asyncio.sleep(timeout)
             raise ControllerUnavailable(f"the QEMU of {definition.name} could not open its images")
+        refused = StartFailed(f"the QEMU of {definition.name} may not open its images: blocklisted")
         if names and self._site.bars(self._host):
-            raise StartFailed(f"the QEMU of {definition.name} may not open its images: blocklisted")
+            raise refused
         seen = await self._inner.create(definition, timeout=timeout)
+        if names and self._site.bars(self._host):  # while it came up
+            await self._inner.destroy(definition.name, uid=definition.uid, timeout=timeout)
+            raise refused
         for name in names:  # each as a client of its own
             self._site.started(self._host, definition.name, seen.incarnation, (name,))
         return seen
