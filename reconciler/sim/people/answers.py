@@ -31,6 +31,7 @@ END = re.compile(r"`virsh (destroy|shutdown) \S+`|until a person ends it")
 EARLIER = re.compile(r"an earlier VM of this name \((?P<uid>\S+)\) still runs on node (?P<node>\S+),")
 IN_ITS_PLACE = re.compile(r"the domain on (?P<node>\S+) belongs to another VM of this name \((?P<uid>\S+)\)")
 ARRIVED = re.compile(r"that has arrived: `virsh destroy (\S+)`")
+HOLDER = re.compile(r"by VM (\S+) on \S+; stop the other one")
 PATIENT = 10.0
 """Seconds until a question that still stands is answered again."""
 
@@ -70,6 +71,8 @@ class Answers:
             return
         elif status.failures.reason == "ImageInUse" and self._shares_an_image(vm):
             self._save(vm, {})
+        elif holder := self._holds_up_its_purge(vm, status):
+            ask_of_vm(cluster, first, Verb.RESTART, holder)
         elif f"`vcl retry {vm}`" in status.message:
             ask_of_vm(cluster, first, Verb.RETRY, vm)
         elif BY_ITSELF in status.message:
@@ -147,6 +150,14 @@ class Answers:
             else:
                 theirs |= {*images, *chosen.values()}
         return wanted(self._cluster, vm) and bool(mine & theirs)
+
+    def _holds_up_its_purge(self, vm: str, status: VmNodeStatus) -> str:
+        """The VM that runs on its image, if an older store can have forgotten that this is its disk: else
+        the purge has to spare it."""
+        cluster, held = self._cluster, HOLDER.search(status.failures.message)
+        if held is None or wanted(cluster, vm) or not cluster.world.storage.times_put_back:
+            return ""
+        return held[1] if running(cluster, held[1]) else ""
 
     def _outlives(self, vm: str) -> bool:
         """Whether an earlier VM runs under the name of one that they have removed: vcl never ends that, and

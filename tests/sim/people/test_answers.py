@@ -8,12 +8,15 @@ from random import Random
 import pytest
 
 from reconciler.planning.guests.intents import Verb
+from reconciler.resources import keys
+from reconciler.resources.kinds import Kind
 from reconciler.sim.people import by_hand
 from reconciler.sim.people.answers import Answers
 from reconciler.sim.scenarios.expect import running
-from reconciler.sim.scenarios.verbs import ask_of_vm
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import World
+from tests.loops.people import People, default_pool, pool, vm
 from tests.sim.site.site import NODES, Site
 
 pytestmark = pytest.mark.slow
@@ -39,11 +42,42 @@ def test_so_does_one_whose_disk_is_that_image_by_its_record_alone() -> None:
         site.cluster.save("r1", "copy.yaml", virtual_machine("copy", image="web.root", **disk))
         world.run_until(lambda: running(site.cluster, "copy"), 30.0, "copy runs on its image")
         site.cluster.save("r1", "copy.yaml", virtual_machine("copy", **disk))
-        for verb, vm in ((Verb.STOP, "copy"), (Verb.START, "web"), (Verb.START, "copy")):
-            ask_of_vm(site.cluster, "r1", verb, vm)
+        for verb, name in ((Verb.STOP, "copy"), (Verb.START, "web"), (Verb.START, "copy")):
+            ask_of_vm(site.cluster, "r1", verb, name)
             world.run_for(10.0)
         Answers(site.cluster, Random(0), lambda *words: saved.append(words), choose=True).give("copy")
         assert saved == [("copy", {})]
+
+
+class TestAPurgeThatWaitsForADiskOfWhichAnOlderStoreHasNoRecord:
+    @pytest.fixture
+    def people(self):
+        with World(seed=3) as world:
+            people = People(world)
+            people.save("pools", f"{pool('other', '/other')}---\n{default_pool('other')}")
+            people.save("maker", vm("maker", "{name: root, size: 1Gi, pool: files, image: data}"))
+            people.runs("maker", "/files/data.raw")
+            ask_of_vm(people.cluster, "r1", Verb.STOP, "maker")
+            people.runs("maker")
+            backup = world.storage.cluster.backup()
+            people.save("heir", vm("heir", "{name: root, size: 1Gi, pool: files, image: data}"))
+            people.runs("heir", "/files/data.raw")
+            people.save("heir", vm("heir", "{name: root, size: 1Gi, image: data}"))
+            people.put_back(backup)
+            ask_to_delete(people.cluster, "r1", Kind.VIRTUAL_MACHINE, "maker")
+            people.says("maker", "by VM heir", "stop the other one")
+            yield people
+
+    def test_they_restart_the_vm_which_is_told_where_the_image_went(self, people) -> None:
+        Answers(people.cluster, Random(0), print, choose=True).see_to_deletions()
+        people.says("heir", "its data may be in files/data", "to get it back: mv -n")
+        people.world.run_for(5.0)
+        assert people.stored(keys.spec(Kind.VIRTUAL_MACHINE, "maker")) is None
+
+    def test_it_spares_the_image_when_the_manifest_names_its_pool(self, people) -> None:
+        people.save("heir", vm("heir", "{name: root, size: 1Gi, pool: files, image: data}"), wait=30.0)
+        assert "kept files/data: VM 'heir' names it" in people.events("maker")
+        assert people.disks("heir") == ("/files/data.raw",)
 
 
 @pytest.mark.parametrize("same", [False, True])
