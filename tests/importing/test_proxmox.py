@@ -80,6 +80,20 @@ def test_a_disk_that_is_named_by_its_path_keeps_its_format(drive: str, format: s
     assert f'<driver name="qemu" type="{format}"' in disk
 
 
+@pytest.mark.parametrize("key", ["file", "volume"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "scsi0: {}ceph:vm-100-disk-0,size=8G\nide2: {}none\n",
+        "template: 1\nscsi0: {}ceph:base-100-disk-0\n",
+    ],
+)
+def test_a_volume_reads_the_same_with_either_of_its_keys(text: str, key: str) -> None:
+    plain = convert(text.replace("{}", ""))
+    assert (len(plain.manifests), plain.errors) == (2, ())
+    assert convert(text.replace("{}", f"{key}=")) == plain
+
+
 def test_limits_stand_in_one_order_so_that_a_second_import_changes_nothing() -> None:
     vm = guest("virtio1: /srv/a,mbps_wr=1.5,iops_rd=2,mbps_rd=3,iops_wr=4")
     assert re.findall(r"_sec>([0-9]+)", vm.spec["domainXML"]) == ["2", "4", "3145728", "1572864"]

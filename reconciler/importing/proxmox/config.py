@@ -14,6 +14,8 @@ from urllib.parse import unquote
 from reconciler.resources.errors import InvalidInput
 
 _SECTION = re.compile(r"\[([^\]]*)\]")
+FORMATS = ("qcow2", "vmdk")
+"""The endings of volumes that are not raw."""
 _ENTRY = re.compile(r"([a-z][a-z_-]*[0-9]*)\s*:\s*(.*)")
 
 
@@ -95,6 +97,11 @@ def options(value: str, first: str = "") -> dict[str, str]:
         else:
             found[first] = part
     return found
+
+
+def drive(value: str) -> dict[str, str]:
+    """The options of a drive. `file` is its volume, which Proxmox also reads from `volume`."""
+    return {"file" if key == "volume" else key: it for key, it in options(value, "file").items()}
 
 
 def on(value: str) -> bool:

@@ -15,7 +15,7 @@ from reconciler.domainxml.elements import add, child
 from reconciler.domainxml.parse import serialize
 from reconciler.importing.manifest import LONGEST_STOP, Manifest
 from reconciler.importing.proxmox.addresses import buses
-from reconciler.importing.proxmox.config import Config, on, options
+from reconciler.importing.proxmox.config import Config, drive, on
 from reconciler.importing.proxmox.copying import target, variables_command
 from reconciler.importing.proxmox.devices import put_devices
 from reconciler.importing.proxmox.draft import Around, Draft
@@ -38,7 +38,7 @@ def images_of(configs: Sequence[Config], storages: Mapping[str, Storage]) -> Ite
     """A name for the StoragePool, and the image, of each volume that is in a Ceph pool."""
     for config in configs:
         for key, value in config.values.items():
-            name, _, volume = options(value, "file").get("file", "").partition(":")
+            name, _, volume = drive(value).get("file", "").partition(":")
             image = storages[name].image(volume) if name in storages and _DRIVE.fullmatch(key) else None
             if image is not None:
                 yield name, image
@@ -138,7 +138,7 @@ def _with_fields(draft: Draft, spec: dict[str, Any]) -> dict[str, Any]:
         spec["terminationGracePeriodSeconds"] = min(int(startup["down"]), LONGEST_STOP)
     if "up" in startup:
         draft.say(f"startup: no {startup['up']} s of waiting: the next VM starts as soon as this one runs")
-    variables = draft.options("efidisk0", "file")
+    variables = drive(draft.take("efidisk0"))
     if draft.take("bios") != "ovmf":
         return spec
     spec["firmware"] = "uefi"

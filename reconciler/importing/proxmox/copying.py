@@ -10,6 +10,7 @@ import posixpath
 import shlex
 
 from reconciler.domainxml.adopting.adopt import Places
+from reconciler.importing.proxmox.config import FORMATS
 from reconciler.importing.proxmox.draft import Draft
 from reconciler.resources.images import RbdName
 
@@ -43,7 +44,7 @@ def _read(draft: Draft, volume: str) -> str:
     """Prints what the guest sees of a volume."""
     if image := draft.image(volume):
         return f"rbd export {shlex.quote(image.spec)} -"
-    if volume.endswith((".qcow2", ".vmdk")):
+    if volume.rpartition(".")[2] in FORMATS:
         read = 't=$(mktemp "$f.XXXXXX"); trap "rm \\"$t\\"" EXIT; qemu-img convert -O raw "$f" "$t"; cat "$t"'
     elif draft.around.storages[volume.partition(":")[0]].type in ("lvm", "lvmthin"):
         read = 'lvchange -ay "$f" >&2; cat "$f"'

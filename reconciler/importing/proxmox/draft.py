@@ -79,7 +79,7 @@ class Draft:
 
     def volume(self, key: str, given: dict[str, str]) -> str:
         """Takes it out of the options of a drive. Raises InvalidInput when they name none."""
-        found = given.pop("file", "") or given.pop("volume", "")
+        found = given.pop("file", "")
         if not found:
             raise self.config.wrong(key, "names no volume", "write STORAGE:VOLUME, or remove the line")
         return found

@@ -14,7 +14,7 @@ from reconciler.domainxml.elements import add, children, ensure
 from reconciler.domainxml.names import disk_alias, next_target
 from reconciler.importing.manifest import pool_of
 from reconciler.importing.proxmox.addresses import put_address
-from reconciler.importing.proxmox.config import on, options
+from reconciler.importing.proxmox.config import FORMATS, drive, on
 from reconciler.importing.proxmox.copying import copy_command, target
 from reconciler.importing.proxmox.draft import Draft
 from reconciler.resources.images import RbdName
@@ -45,7 +45,7 @@ _LIMITS = {
 
 def is_cdrom(value: str) -> bool:
     """Whether a drive's line is a CD drive."""
-    given = options(value, "file")
+    given = drive(value)
     return given.get("media") == "cdrom" or given.get("file") in ("none", "cdrom")
 
 
@@ -54,7 +54,7 @@ def put_drives(draft: Draft) -> None:
     for kind, most in KINDS.items():
         for key in draft.numbered(kind, most):
             cdrom = is_cdrom(draft.left[key])
-            given = draft.options(key, "file")
+            given = drive(draft.take(key))
             file = draft.volume(key, given)
             disk = add(draft.devices, "disk", {"type": "file", "device": "cdrom" if cdrom else "disk"})
             add(disk, "driver", {"name": "qemu", "type": "raw" if cdrom else _format(file, given)})
@@ -67,7 +67,7 @@ def put_drives(draft: Draft) -> None:
 def _format(file: str, given: dict[str, str]) -> str:
     """A path is used as it is; a volume is raw, or is once it is copied."""
     ending = file.rpartition(".")[2]
-    return given.get("format", ending if ending in ("qcow2", "vmdk") else "raw") if file[0] == "/" else "raw"
+    return given.get("format", ending if ending in FORMATS else "raw") if file[0] == "/" else "raw"
 
 
 def _put_medium(draft: Draft, disk: ET.Element, key: str, file: str) -> None:
