@@ -136,6 +136,12 @@ def test_where_an_opt_in_cluster_has_no_list_of_nodes_for_a_vm_that_is_told() ->
     assert [note.split()[0] for note in found.notes if "opt-in" in note] == ["mail", "web"]
 
 
+@pytest.mark.parametrize(("value", "told"), [("off", False), ("False", False), ("yes", True)])
+def test_a_setting_of_the_cluster_is_told_only_when_it_is_not_as_usual(value: str, told: bool) -> None:
+    found = constrained(properties=f"<nvpair id='m' name='maintenance-mode' value='{value}'/>")
+    assert any(note.startswith(f"maintenance-mode={value}:") for note in found.notes) == told
+
+
 def test_what_stays_away_from_a_group_does_not_tear_the_group_apart() -> None:
     found = constrained("<rsc_colocation id='x' rsc='vm-mail' with-rsc='shop' score='-INFINITY'/>")
     assert rules_of(found) == {"x": ("AntiAffinity", "mail", "db"), "x-2": ("AntiAffinity", "mail", "web")}

@@ -124,11 +124,11 @@ def _notes(cib: Cib) -> Iterator[str]:
     ]
     if others:
         yield f"no VMs, so they stay with Pacemaker, or with systemd: {', '.join(others)}"
-    for key, usual in (
-        ("maintenance-mode", "false"),
-        ("stonith-enabled", "true"),
-        ("no-quorum-policy", "stop"),
+    said = cib.properties
+    for key, unusual in (
+        ("maintenance-mode", flag(said, "maintenance-mode", default=False)),
+        ("stonith-enabled", not flag(said, "stonith-enabled", default=True)),
+        ("no-quorum-policy", said.get("no-quorum-policy", "stop") != "stop"),
     ):
-        value = cib.properties.get(key, usual)
-        if value != usual:
-            yield f"{key}={value}: vcl has no such setting; docs/concepts/isolation.md has what it does"
+        if unusual:
+            yield f"{key}={said[key]}: vcl has no such setting; docs/concepts/isolation.md has what it does"
