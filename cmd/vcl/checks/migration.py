@@ -17,6 +17,7 @@ from vcl.host.node_config import NodeConfig
 
 HOOK = "/etc/libvirt/hooks/qemu.d/vcl"
 _PORTS = {"tcp": 16509, "tls": 16514}
+_LOGINS = ("/etc/libvirt/auth.conf", "/etc/libvirt/krb5.tab")
 _MEMORY_PORTS = {"min": 49152, "max": 49215}
 
 
@@ -101,15 +102,36 @@ def _listening(machine: Machine, config: NodeConfig) -> Iterator[Finding]:
             "drain restarts them instead",
             cure=f"choose who may connect (docs/migration.md#setting-it-up), then {_opening(machine, way)}",
         )
+    elif way == "tcp" and _wants_a_login(machine, uri):
+        yield Finding(
+            check="migration",
+            level=Level.WARN,
+            message=f"libvirt asks for a login at {uri}, and none is set up: no guest can migrate here",
+            cure="use TLS (docs/migration.md#with-tls); or, on a network that is the hosts' alone, set "
+            f'auth_tcp = "none" in /etc/libvirt/{_daemon(machine)}.conf and restart it: whoever reaches the '
+            "port is root then",
+        )
     else:
         yield Finding(check="migration", level=Level.OK, message=f"libvirt listens for migrations at {uri}")
 
 
+def _wants_a_login(machine: Machine, uri: str) -> bool:
+    """It does by default where it is built with SASL. A login that is set up is libvirtd's, and not tried."""
+    told = None if machine.first(*_LOGINS) else machine.run(["virsh", "-c", uri, "uri"])
+    return told is not None and "authentication failed" in told.text
+
+
+def _daemon(machine: Machine) -> str:
+    return "virtproxyd" if machine.systemd and is_split(machine) else "libvirtd"
+
+
 def _opening(machine: Machine, way: str) -> str:
     if not machine.systemd:
+        # It listens for TLS unless told otherwise, and does not start without certificates then.
+        ways = "listen_tcp = 1 and listen_tls = 0" if way == "tcp" else "listen_tls = 1"
         return (
-            f'set listen_{way} = 1 in /etc/libvirt/libvirtd.conf and LIBVIRTD_OPTS="--listen" in '
+            f'set {ways} in /etc/libvirt/libvirtd.conf and LIBVIRTD_OPTS="--listen" in '
             "/etc/conf.d/libvirtd; rc-service libvirtd restart"
         )
-    daemon = "virtproxyd" if is_split(machine) else "libvirtd"
+    daemon = _daemon(machine)
     return f"systemctl stop {daemon}; systemctl enable --now {daemon}-{way}.socket; systemctl start {daemon}"

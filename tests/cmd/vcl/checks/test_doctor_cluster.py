@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from vcl.checks.cluster import cluster, configuration, other_clients
-from vcl.checks.machine import Daemon, Finding, Level, Machine
+from vcl.checks.machine import Daemon, Finding, Level, Machine, Ran
 from vcl.checks.migration import HOOK
 from vcl.host.here import REFUSED
 
@@ -82,6 +82,7 @@ def well(tmp_path: Path, certificates: Path) -> Machine:
     return Machine(
         root=tmp_path,
         ceph=Ceph(),
+        run=lambda command: None,
         dial=lambda address, port: "",
         address=lambda address: "",
         port=lambda address, port: "",
@@ -344,7 +345,7 @@ def test_rbd_clients_that_are_told_no_time_take_the_monitors(well: Machine) -> N
 @pytest.mark.parametrize(
     ("said", "closed", "units", "cure"),
     [
-        ("{}", 16509, (), 'listen_tcp = 1 in /etc/libvirt/libvirtd.conf and LIBVIRTD_OPTS="--listen"'),
+        ("{}", 16509, (), 'listen_tls = 0 in /etc/libvirt/libvirtd.conf and LIBVIRTD_OPTS="--listen"'),
         ("{tls: true}", 16514, ("libvirtd",), "systemctl enable --now libvirtd-tls.socket"),
         ("{connect: 'qemu+tcp://r1:99/system'}", 99, ("virtqemud",), "--now virtproxyd-tcp.socket"),
         ("{connect: 'qemu+tcp://r1:x/system'}", 0, (), "correct controllers.libvirt.migration.connect"),
@@ -358,9 +359,18 @@ def test_a_libvirt_that_no_guest_can_migrate_to_is_a_warning_with_the_commands_o
         for directory in ("/run/systemd/system", "/usr/lib/systemd/system"):
             well.path(directory).mkdir(parents=True)
         well.path(f"/usr/lib/systemd/system/{unit}.socket").touch()
-    finding = only(replace(well, dial=lambda address, port: REFUSED * (port == closed), run=lambda _: None))
+    finding = only(replace(well, dial=lambda address, port: REFUSED * (port == closed)))
     assert (finding.check, finding.level) == ("migration", Level.WARN)
     assert cure in finding.cure
+
+
+@pytest.mark.parametrize("login", ["auth.conf", "krb5.tab"])
+def test_a_libvirt_that_asks_for_a_login_is_a_warning_until_one_is_set_up(well: Machine, login: str) -> None:
+    refuses = Ran(code=1, text="error: authentication failed")
+    asks = replace(well, run=lambda command: refuses if command[0] == "virsh" else None)
+    assert 'auth_tcp = "none" in /etc/libvirt/libvirtd.conf' in only(asks).cure
+    well.path(f"/etc/libvirt/{login}").touch()
+    assert bad(asks) == []
 
 
 @pytest.mark.parametrize("said", ["{dummy: {}}", "{libvirt: {migration: {connect: 'qemu+ssh://r1/system'}}}"])
