@@ -86,6 +86,7 @@ class RestAudit:
 
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
+        self._note_shutdowns()  # a daemon that begins may obey an order and drop it in one step
         if any(key.startswith(SOURCES) for key in (*(put.key for put in txn.puts), *txn.deletes)):
             self.begin_anew()
         by_master = any(compare.key == keys.EPOCH for compare in txn.compares)
@@ -110,9 +111,8 @@ class RestAudit:
 
     def look(self, hosts: Mapping[str, Sequence[Guest]]) -> None:
         """At the guests of each host, whenever one has changed."""
+        self._note_shutdowns()
         for host, guests in hosts.items():
-            if self._is_shut_down(host):
-                self._ended[host] = self._cluster.world.now
             for guest in guests:
                 run = host, guest.incarnation
                 if guest.life is Life.ALIVE and guest.pause is PauseReason.NONE:
@@ -139,6 +139,9 @@ class RestAudit:
         asked = guest.name in self._to_restart
         self._to_restart.discard(guest.name)
         return asked
+
+    def _note_shutdowns(self) -> None:
+        self._ended |= dict.fromkeys(filter(self._is_shut_down, self._cluster.hosts), self._cluster.world.now)
 
     def _is_shut_down(self, host: str) -> bool:
         known = self._cluster.hosts[host].orders.memory.known
