@@ -238,28 +238,35 @@ class Inventories:
             if (stray.name, stray.uid) not in here and await self._may_go_on(stray, before):
                 word = views.intent(stray.name).reset_failures or ""
                 found.append(Departed(name=stray.name, uid=stray.uid, word=word, images=stray.images))
-        return tuple(guest for guest in found if not self._is_settled(guest))
+        return tuple([guest for guest in found if not await self._is_settled(guest)])
 
     async def _may_go_on(self, stray: Stray, before: Inventory) -> bool:
         """An end without a reason counts under this daemon's eyes only: a host's own end leaves none."""
+        ends = await self._ends(stray.name, stray.uid)
+        vanished = ends == {ExitReason.UNKNOWN} and before.session == self._context.session
+        return ExitReason.MIGRATED in ends or vanished
+
+    async def _ends(self, name: str, uid: str) -> set[ExitReason | None]:
+        """What the hypervisors say of a guest's end; None of one that has it."""
         context = self._context
         seen = [
-            await controller.lifecycle.observe(stray.name, uid=stray.uid, timeout=context.deadlines.observe)
+            await controller.lifecycle.observe(name, uid=uid, timeout=context.deadlines.observe)
             for controller in context.controllers.values()
         ]
-        ends = {each.exit if isinstance(each, Gone) else None for each in seen}
-        vanished = ends == {ExitReason.UNKNOWN} and before.session == context.session
-        return ExitReason.MIGRATED in ends or vanished
+        return {each.exit if isinstance(each, Gone) else None for each in seen}
 
     def _is_listed(self, guest: Departed) -> bool:
         return any(stray.uid == guest.uid for stray in self._others.nodes().strays(guest.name).values())
 
-    def _is_settled(self, guest: Departed) -> bool:
-        """Whether a node has claimed it in this store's own time, or a person has given it up."""
+    async def _is_settled(self, guest: Departed) -> bool:
+        """Whether a node has claimed it in this store's own time, or a person has given it up. This node's
+        own claim counts only with a domain: it may be the one that lacked the guest's files."""
         views, name = self._context.views, guest.name
         claim = views.claim(name)
-        owned = claim is not None and bool(claim.node) and claim.uid == guest.uid
-        taken = owned and not of_older_store(views, keys.claim(name))
+        owner = claim.node if claim is not None and claim.uid == guest.uid else ""
+        taken = bool(owner) and not of_older_store(views, keys.claim(name))
+        if taken and owner == self._context.node:
+            taken = None in await self._ends(name, guest.uid)
         return taken or is_given_up(guest, views.intent(name).reset_failures or "")
 
     def _departed(self, before: Inventory) -> tuple[Departed, ...]:

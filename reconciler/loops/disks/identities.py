@@ -14,7 +14,7 @@ from reconciler.planning.disks.preparing import name_key
 from reconciler.ports.disks import RenamedPool
 from reconciler.resources import keys
 from reconciler.resources.errors import DiskError, ImageInvalid, ImageMissing
-from reconciler.resources.images import RbdName
+from reconciler.resources.images import RbdIdentity, RbdName
 from reconciler.resources.records import Claim, SchemaRecord
 
 RENAMED = 3
@@ -49,6 +49,13 @@ async def files_of_pools(context: NodeContext, paths: Iterable[str], *, shared: 
     pools = [spec.directory for spec in context.pools.specs().values() if spec.directory is not None]
     within = tuple(f"{pool.path.rstrip('/')}/" for pool in pools if pool.shared or not shared)
     return {await identity_of(context, path) for path in paths if path.startswith(within)}
+
+
+async def images_of_pools(context: NodeContext, path: str) -> set[str]:
+    """The key of what is behind a path, if it is in a pool of either kind. Raises DiskError."""
+    if RbdName.parse(path) is None:
+        return await files_of_pools(context, [path])
+    return set(filter(RbdIdentity.parse, [await identity_of(context, path)]))
 
 
 async def with_former(context: NodeContext, identities: Iterable[str]) -> frozenset[str]:

@@ -8,11 +8,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
+from reconciler.loops.disks.identities import images_of_pools
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.guests.lifecycle import is_of_run
 from reconciler.planning.migration.resolving import NEVER_RAN
 from reconciler.planning.migration.sides import NOT_HERE, counts_as, displaced
-from reconciler.ports.controller import Controller
+from reconciler.ports.controller import Adopter, Controller
 from reconciler.ports.migrator import Guest, Migrator
 from reconciler.resources import keys
 from reconciler.resources.domains import Gone, Observed
@@ -76,11 +77,24 @@ class Copies:
             return  # its look tells
         if not is_of_run(here.claim, seen):
             raise MigrationRefused("its record is of an earlier run", cure="ask again")
+        if unheld := await self._unheld(here):
+            why = f"it writes to {', '.join(unheld)}, and its record does not say so"
+            raise MigrationRefused(why, cure=f"`vcl restart {name}` mends the record")
         try:
             await self._clients.opened(here.claim.disks)
         except ControllerUnavailable as error:
             cure = f"if it has that disk no more, `vcl restart {name}` mends the record"
             raise MigrationRefused(f"it is not as its record says: {error.message}", cure=cure) from error
+
+    async def _unheld(self, here: Here) -> list[str]:
+        """The guest's images in pools that its claim lacks. Of such a file only this host tells the others,
+        and of such an image in Ceph nobody would see to it that this host's client is gone."""
+        context, lifecycle = self._context, here.controller.lifecycle
+        if here.claim.by_former_names or not isinstance(lifecycle, Adopter):
+            return []
+        found = await lifecycle.stranger(here.guest.name, timeout=context.deadlines.observe)
+        paths = found.writable if found is not None else ()
+        return [path for path in paths if await images_of_pools(context, path) - set(here.claim.disks)]
 
     def known(self, here: Here) -> tuple[str, ...]:
         """The clients that the guest is known to have had on this host."""

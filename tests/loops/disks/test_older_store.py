@@ -108,6 +108,23 @@ def test_a_guest_that_has_let_go_of_a_disk_since_is_not_left_standing_by_a_migra
         assert world.log.said("`vcl restart web` mends the record")
 
 
+def test_one_that_has_got_a_disk_since_is_not_migrated_either() -> None:
+    """Nobody would see to it that the source's client of that image is gone."""
+    with World(seed=3) as world:
+        site = Site(world, vm=vm("web", IN_CEPH[0]).encode(), audited=False).started()
+        backup, home = world.storage.cluster.backup(), site.owner()
+        site.cluster.save("r1", "web.yaml", vm("web", *IN_CEPH).encode())
+        world.run_for(30.0)
+        for name in site.cluster.hosts:
+            world.node(name).kill()
+            site.cluster.save(name, "web.yaml", vm("web", IN_CEPH[0]).encode())
+        put_back(site.cluster, backup)
+        ask_to_migrate(site.cluster, "r1", "web")
+        world.run_for(30.0)
+        assert (running(site.cluster, "web"), len(site.on(home))) == ([home], 2)
+        assert world.log.said("`vcl restart web` mends the record")
+
+
 @pytest.mark.parametrize("pause", [PauseReason.NONE, PauseReason.STARTING], ids=["it runs", "it never ran"])
 def test_a_drain_does_not_migrate_a_guest_under_the_claim_of_an_earlier_run(pause: PauseReason) -> None:
     """It has one more disk by now; its host gets as far as to say what runs there, and looks at it late."""
@@ -389,6 +406,42 @@ def test_a_file_that_a_guest_has_got_since_is_nobody_elses(people: People, resta
     assert (people.disks("db"), people.disks("web")) == ((DB, FILE), ())
     people.delete("db", purge=False)
     people.runs("web", FILE)
+
+
+def with_a_file_got_since(people: People) -> tuple[str, str]:
+    """`db` has that of `web`, which is to start. Its host, and another one: no other can say what files a
+    guest has."""
+    people.save("db", vm("db", ROOT))
+    people.runs("db", DB)
+    backup = people.world.storage.cluster.backup()
+    people.save("db", vm("db", ROOT, WEBS.replace("name: root", "name: data")))
+    people.runs("db", DB, FILE)
+    edit_while_all_are_off(people, db=None, web=vm("web", ROOT, runStrategy="Always"))
+    people.put_back(backup)
+    others = sorted(set(people.cluster.hosts) - {people.home("db")})
+    for name in others:
+        people.cluster.hosts[name].suffer(Faults(unavailable=("stranger",)))
+    return people.home("db"), others[0]
+
+
+def test_nor_does_a_migration_set_that_file_free(people: People) -> None:
+    with_a_file_got_since(people)
+    ask_to_migrate(people.cluster, "r1", "db")
+    people.world.run_for(120.0)
+    assert (people.disks("db"), people.disks("web")) == ((DB, FILE), ())
+    assert people.world.log.said("`vcl restart db` mends the record")
+
+
+def test_nor_a_move_by_hand_that_is_noticed_while_the_claim_still_stands(people: People) -> None:
+    home, other = with_a_file_got_since(people)
+    ask_of_vm(people.cluster, "r1", Verb.RESET, "db")  # so the claim is of this store's own time
+    people.world.run_for(2.0)
+    people.world.node(home).kill()
+    by_hand.migrate(people.cluster, "db", other)
+    people.world.run_for(1.0)
+    people.world.node(home).start()
+    people.world.run_for(120.0)
+    assert (people.disks("db"), people.disks("web")) == ((DB, FILE), ())
 
 
 def test_a_host_has_not_said_what_runs_on_it_while_the_files_of_a_guest_are_unknown(people: People) -> None:
