@@ -65,7 +65,10 @@ def way_in(last: LastRun | None, now: LastRun) -> str:
             "what its return waits for"
         )
     if last is not None and speaks_for(last, replace(now, node=last.node)):
-        return f"it was fenced as node {last.node}: set `node: {last.node}` in vcld's configuration again"
+        return (
+            f"it was fenced as node {last.node}: set `node: {last.node}` in vcld's configuration again; if "
+            "that is no member, reboot this host"
+        )
     return (
         f"see that what was node {now.node} before is off, then say so on another node: "
         f"`vcl node confirm-down {now.node}`. If that is refused because this host answers, switch this "

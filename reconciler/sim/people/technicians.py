@@ -165,9 +165,18 @@ class Technicians:
     def _boot_when_told(self) -> None:
         for host in sorted(self._cluster.hosts):
             value, machine = stored(self._cluster, keys.fence(host)), self._cluster.world.node(host)
-            if value is not None and machine.on and f"reboot {host}" in str(load(FenceRecord, value).missing):
+            asked = value is not None and f"reboot {host}" in str(load(FenceRecord, value).missing)
+            if machine.on and (asked or self._shut_out_as_nobody(host)):
                 machine.power_off()
                 machine.power_on()
+
+    def _shut_out_as_nobody(self, host: str) -> bool:
+        """Whether it has its name back, and ran in this boot under one that is no member."""
+        cluster, last = self._cluster, self._cluster.hosts[host].last_run
+        if last is None or last.node == cluster.hosts[host].node or not self._barred(host):
+            return False
+        same_boot = last.boot_id == cluster.world.node(host).boot_id
+        return same_boot and stored(cluster, keys.member(last.node)) is None
 
     def _forget_wrong_names(self, others: list[str]) -> None:
         """Those that no host has any more, on the first of these hosts."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from reconciler.resources import keys
@@ -65,3 +67,22 @@ def test_names_that_no_host_has_are_deleted_also_when_they_have_taken_the_majori
         assert site.master() == ""
         Technicians(site.cluster, seed=3).begin(Agenda(0.0), pace=1.0)
         world.run_until(site.master, 60.0, "there is a master")
+
+
+def test_a_host_that_ran_last_under_a_name_that_the_store_has_not_is_rebooted_as_its_daemon_says() -> None:
+    with World(seed=3) as world:
+        site = Site(world).started()
+        fenced = site.owner()
+        site.vanish(fenced)
+        assert site.failed_over_from(fenced)
+        world.node(fenced).kill()
+        host = site.cluster.hosts[fenced]
+        host.last_run = replace(host.last_run, node=f"{fenced}x")  # as an older store has forgotten
+        world.network.heal()
+        world.storage.heal(fenced)
+        world.node(fenced).start()
+        world.run_for(60.0)
+        assert site.cluster.loops(fenced) is None
+        assert world.log.said("if that is no member, reboot this host")
+        Technicians(site.cluster, seed=3).begin(Agenda(0.0), pace=1.0)
+        world.run_until(lambda: site.record(fenced) is None, 60.0, "it is in")
