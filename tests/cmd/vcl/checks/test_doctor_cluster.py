@@ -345,6 +345,7 @@ def test_rbd_clients_that_are_told_no_time_take_the_monitors(well: Machine) -> N
 @pytest.mark.parametrize(
     ("said", "closed", "units", "cure"),
     [
+        ("{}", 16509, (), "set listen_tcp = 1 and listen_tls = 0 in"),
         ("{}", 16509, (), 'listen_tls = 0 in /etc/libvirt/libvirtd.conf and LIBVIRTD_OPTS="--listen"'),
         ("{tls: true}", 16514, ("libvirtd",), "systemctl enable --now libvirtd-tls.socket"),
         ("{connect: 'qemu+tcp://r1:99/system'}", 99, ("virtqemud",), "--now virtproxyd-tcp.socket"),
