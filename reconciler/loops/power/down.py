@@ -155,6 +155,8 @@ class PowerDown:
         gone = set(sequence.places) - set(self.standing.where)
         turns = stop_turns(sequence, gone, order, passed)
         self.turns = {vm: turn for vm, turn in turns.items() if turn.turn is not Turn.GONE}
+        if context.keeper.listens:
+            return
         await asyncio.gather(
             *(self._act(lifecycle, domain, turns[domain.name], order) for lifecycle, domain in domains)
         )

@@ -21,6 +21,8 @@ log = logging.getLogger(__name__)
 
 RETRY = 1.0
 """Seconds between two tries to save what was heard."""
+LISTEN = 5.0
+"""Seconds for the store or the mesh to say that an order has ended which a daemon finds on its disk."""
 
 
 class OrderKeeper:
@@ -41,8 +43,8 @@ class OrderKeeper:
         self._heard: PowerOrders = merge(self.known, PowerOrders())
         self._since: dict[str, float] = {id: clock.monotonic() for id in _ids(self.known)}
         """When the first that this node heard of has heard of each order."""
-        self._here = dict(self._since)
-        """When this node has."""
+        self._here = {id: at + LISTEN for id, at in self._since.items()}
+        """When this node has; of one on its disk: when it has listened."""
         self._news = asyncio.Event()
         self._saving = asyncio.Lock()
         self._listeners: list[Callable[[], None]] = []
@@ -60,6 +62,12 @@ class OrderKeeper:
         """Whether that order is to this host alone."""
         found = self._in_force()
         return found is not None and found.local
+
+    @property
+    def listens(self) -> bool:
+        """Whether that order may have ended while no daemon ran here: nothing is ended for it yet."""
+        now = self._clock.monotonic()
+        return all(self._here[order.id] > now for order in to_node(self.known, self._node))
 
     def off(self) -> bool:
         """Whether nothing may start anywhere: from when an order to all is heard of, also before it is saved

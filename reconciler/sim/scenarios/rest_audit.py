@@ -86,7 +86,6 @@ class RestAudit:
 
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
-        self._note_shutdowns()  # a daemon that begins may obey an order and drop it in one step
         if any(key.startswith(SOURCES) for key in (*(put.key for put in txn.puts), *txn.deletes)):
             self.begin_anew()
         by_master = any(compare.key == keys.EPOCH for compare in txn.compares)

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 import pytest
 
 from reconciler.loops.power.down import Machines, PowerDown, PowerDownContext
-from reconciler.loops.power.orders import OrderKeeper
+from reconciler.loops.power.orders import LISTEN, OrderKeeper
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.shutdowns import PowerOrders, ShutdownOrder
 from reconciler.sim.clock import VirtualClock
@@ -22,10 +22,10 @@ AT_ONCE = {"*": GuestFaults(shutdown_delay=0.0)}
 class Host:
     """r1, with the guest `web` under one controller and `db` under another, and an order to shut down."""
 
-    def __init__(self, hosts: Mapping[str, Sequence[str]]) -> None:
+    def __init__(self, hosts: Mapping[str, Sequence[str]], book: MemoryOrderBook | None = None) -> None:
         self.clock = VirtualClock()
         self.controllers = {"one": DummyController(), "two": DummyController()}
-        self.keeper = OrderKeeper(MemoryOrderBook(), self.clock, "r1", "boot1")
+        self.keeper = OrderKeeper(book or MemoryOrderBook(), self.clock, "r1", "boot1")
         self.switch = SimSwitch(lambda: None)
         self.down = PowerDown(
             PowerDownContext(
@@ -79,6 +79,21 @@ async def test_a_host_goes_off_when_every_controller_says_that_nothing_runs() ->
     await host.shut_down()
     await host.after(0.0)
     assert (host.runs(), host.switch.told) == ([], 1)
+
+
+@pytest.mark.parametrize("news", ["none", "it is over", "another order"])
+async def test_a_daemon_that_begins_listens_before_it_goes_on_with_an_order_on_its_disk(news: str) -> None:
+    book = MemoryOrderBook()
+    await Host({}, book).shut_down()
+    host = Host({}, book)
+    await host.after(LISTEN - 0.5)
+    assert (host.runs(), host.switch.told) == (["web", "db"], 0)
+    if news == "it is over":
+        await host.keeper.learn(PowerOrders(ended=("a",)))
+    if news == "another order":
+        await host.keeper.learn(PowerOrders(orders=(ShutdownOrder(id="b", deadline=DEADLINE),)), given=True)
+    await host.after(0.0 if news == "another order" else 0.5)
+    assert (host.runs(), host.switch.told) == ((["web", "db"], 0) if news == "it is over" else ([], 1))
 
 
 @pytest.mark.parametrize("obeys", [True, False])

@@ -21,7 +21,7 @@ from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.resources.errors import ConflictError
 from reconciler.resources.records import Claim, load
 from reconciler.resources.shutdowns import FlagRecord, PowerStart, ShutdownOrder
-from reconciler.sim.guests.guests import Faults, GuestFaults, Life, end
+from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, Life, end
 from reconciler.sim.scenarios.invariants import Invariants
 from reconciler.sim.scenarios.verbs import ask_of_node
 from reconciler.sim.site.ceph import SiteCeph
@@ -464,6 +464,26 @@ def test_a_node_that_was_away_takes_no_old_order_along(lab: Lab) -> None:
         lab.start("r3")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("ceph", [True, False], ids=["by the store", "by the mesh"])
+def test_a_daemon_that_comes_back_after_the_start_ends_nothing(lab: Lab, ceph: bool) -> None:
+    home = next(name for name in NODES if lab.cluster.guests(name))
+    other, before = min(set(NODES) - {home}), list(lab.cluster.guests(home))
+    lab.cluster.hosts[home].suffer(Faults(unavailable=frozenset({ALL})))
+    lab.shut_down(other, deadline=0.0)
+    lab.world.run_for(2.0)
+    lab.world.node(home).stop()
+    lab.cluster.hosts[home].suffer(Faults())
+    lab.start(other)
+    lab.world.run_for(2.0)
+    if not ceph:
+        lab.world.storage.stall()
+    lab.world.node(home).start()
+    lab.world.run_for(10.0)
+    assert list(lab.cluster.guests(home)) == before
+
+
+@pytest.mark.slow
 def test_a_disk_that_refuses_the_order_is_told_of_and_nothing_is_begun(lab: Lab) -> None:
     lab.cluster.hosts["r2"].orders.refuses = True
     with pytest.raises(Exception, match="No space left"):

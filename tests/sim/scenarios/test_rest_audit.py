@@ -25,7 +25,6 @@ from reconciler.sim.scenarios.verbs import (
     ask_to_migrate,
     ask_to_rebalance,
     ask_to_shut_down,
-    ask_to_start,
 )
 from reconciler.sim.scenarios.writing import cluster_text, document
 from reconciler.sim.world import World
@@ -108,22 +107,6 @@ def test_a_guest_that_a_drain_has_told_to_end_may_take_long_also_when_that_is_un
     people.world.run_for(LATE + 1.0)
     assert people.home("web") == source
     moves(people, source)
-
-
-def test_a_daemon_may_go_on_with_a_shutdown_before_it_hears_that_this_is_over(people: People) -> None:
-    cluster, home = people.cluster, people.home("web")
-    other, (before,) = min(set(cluster.hosts) - {home}), cluster.guests(home)
-    cluster.hosts[home].suffer(Faults(unavailable=frozenset({ALL})))
-    ask_to_shut_down(cluster, other, ShutdownRequest(deadline=0.0))
-    people.world.run_for(2.0)
-    people.world.node(home).stop()
-    cluster.hosts[home].suffer(Faults())
-    ask_to_start(cluster, other)
-    people.world.run_for(LATE + 1.0)
-    people.world.node(home).start()
-    people.world.run_for(LATE)
-    people.runs("web", FILE)
-    assert before not in cluster.guests(home)
 
 
 def test_so_may_a_maintenance_in_the_manifest(people: People) -> None:
