@@ -311,10 +311,8 @@ class Agent:
         before = job.view.claim
         try:
             await self._actions.run(job, decision)
-        except (StoreError, ConflictError, ControllerUnavailable):
+        except (StoreError, ConflictError, ControllerUnavailable, NotFound):
             raise
-        except NotFound as error:
-            log.info("vm %s: %s; looking again", job.name, error.message)
         except VclError as error:
             note_failure(self._context, job.name, job.state, error, decision.step)
         if decision.step is Step.RELEASE and before is not None and before.phase is ClaimPhase.RUNNING:
