@@ -65,7 +65,7 @@ class TestAPurgeThatWaitsForADiskOfWhichAnOlderStoreHasNoRecord:
             people.save("heir", vm("heir", "{name: root, size: 1Gi, image: data}"))
             people.put_back(backup)
             ask_to_delete(people.cluster, "r1", Kind.VIRTUAL_MACHINE, "maker")
-            people.says("maker", "by VM heir", "stop the other one")
+            people.says("maker", "by VM heir", "stop the other one, or name the image and its pool")
             yield people
 
     def test_they_restart_the_vm_which_is_told_where_the_image_went(self, people) -> None:

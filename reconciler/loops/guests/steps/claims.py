@@ -57,9 +57,11 @@ async def commit_claim(
             cure="stop the other one, or name another device",
         )
     if any(key.startswith(keys.DISKS) for key in lost):
+        deleted = job.record is not None and job.record.metadata.deletion_timestamp
+        other = "name the image and its pool in that one's manifest to keep it" if deleted else ""
         raise ImageInUse(
             f"its image is held by another VM or operation: {await holders_of(context, lost)}",
-            cure="stop the other one, or give this VM an image of its own",
+            cure=f"stop the other one, or {other or 'give this VM an image of its own'}",
         )
     if lost:
         raise ConflictError(f"the claim of {job.name} was decided on an old state: {', '.join(lost)}")
