@@ -219,7 +219,7 @@ class BackupDesk:
             for each in (await self._snapshots.show(vm)).items:
                 base = tells and (each.name == snapshot.name) is done
                 if each.schedule == _mark(target) and not base:
-                    await self._snapshots.drop(vm, each.name, quietly=True)
+                    await self._snapshots.drop(vm, each.name, quietly=True, routine=True)
         except VclError as error:
             log.warning("vm %s: snapshots of earlier backups stay for now: %s", vm, error)
 

@@ -81,7 +81,9 @@ class ScheduledBackups:
 
     async def drop(self, vm: str, names: Sequence[str], spec: BackupScheduleSpec) -> None:
         """See Scheduled."""
-        await self._desk.runner.prune(self._desk.target(spec.target)[1], names)
+        wanted = {source.backup.id for source in self._context.views.awaited() if source.backup}
+        if old := [name for name in names if name not in wanted]:
+            await self._desk.runner.prune(self._desk.target(spec.target)[1], old)
 
     async def failed(self, vm: str, words: str) -> None:
         """See Scheduled."""

@@ -88,7 +88,8 @@ class SnapshotDesk:
         schedule: str = "",
         patience: float = PATIENCE,
     ) -> VmSnapshot:
-        """Take one; without a name it is called by the time, after `start`. Raises VclError."""
+        """Take one; without a name it is called by the time, after `start`. One for a `schedule` waits for
+        its turn. Raises VclError."""
         name = name or await self._free(vm, start)
         if not NAME.fullmatch(name):
             cure = "use letters, digits, '-' and '.', 63 characters at most"
@@ -100,24 +101,30 @@ class SnapshotDesk:
             return await self._find(vm, name)
 
         # Schedules and backups tell of theirs.
-        taken = await self._do(vm, "taking", name, work, "" if schedule else "SnapshotFailed")
+        taken = await self._do(
+            vm, "taking", name, work, "" if schedule else "SnapshotFailed", in_turn=bool(schedule)
+        )
         self._event(vm, "SnapshotTaken", f"snapshot '{name}': {taken.level}")
         return taken
 
-    async def drop(self, vm: str, name: str, *, quietly: bool = False) -> None:
-        """Delete one. Raises NotFound, ConflictError, HasClones, DiskError."""
-        await self._find(vm, name)
-        images = await self._images.of(vm)
-        if await self._images.reverting(images) == name:
-            raise ConflictError(
-                f"the disks of '{vm}' are half of it yet", cure="start the VM: it finishes that"
-            )
+    async def drop(self, vm: str, name: str, *, quietly: bool = False, routine: bool = False) -> None:
+        """Delete one. `routine`: no person asks, so it waits for its turn, and leaves one that a clone is
+        still to be made of. Raises NotFound, ConflictError, HasClones, DiskError."""
+        own = {(disk.image.partition("/")[2], name) for disk in (await self._find(vm, name)).disks}
+        clones = (source.clone for source in self._context.views.awaited() if source.clone)
+        if routine and any((clone.image, clone.snapshot) in own for clone in clones):
+            return
 
         async def drop(progress: Callable[[float], None]) -> None:
+            images = await self._images.of(vm)
+            if await self._images.reverting(images) == name:
+                raise ConflictError(
+                    f"the disks of '{vm}' are half of it yet", cure="start the VM: it finishes that"
+                )
             for kept in images:
                 await kept.pool.drop(kept.image.image, name, timeout=self._context.deadlines.disk)
 
-        await self._do(vm, "deleting", name, drop)
+        await self._do(vm, "deleting", name, drop, in_turn=routine)
         if not quietly:
             self._event(vm, "SnapshotDeleted", f"snapshot '{name}' was deleted")
 
@@ -159,6 +166,8 @@ class SnapshotDesk:
         name: str,
         work: Callable[[Callable[[float], None]], Awaitable[T]],
         reason: str = "",
+        *,
+        in_turn: bool = False,
     ) -> T:
         """`reason`: of the event when it fails; empty for none."""
 
@@ -168,7 +177,7 @@ class SnapshotDesk:
 
         if elsewhere := self.elsewhere(vm):
             raise ConflictError(f"virtualmachine '{vm}' is on node {elsewhere}", cure="ask that node")
-        return await self._works.do(vm, verb, f"snapshot {name}", work, failed)
+        return await self._works.do(vm, verb, f"snapshot {name}", work, failed, in_turn=in_turn)
 
     def _event(self, vm: str, reason: str, message: str, type: EventType = EventType.NORMAL) -> None:
         self._context.event(type, Kind.VIRTUAL_MACHINE, vm, reason, message)

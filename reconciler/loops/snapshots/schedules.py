@@ -49,7 +49,7 @@ class Scheduled(Protocol):
         ...
 
     async def drop(self, vm: str, names: Sequence[str], spec: Any) -> None:
-        """Remove these. Raises VclError."""
+        """Remove these, unless a disk is still to be made of one. Raises VclError."""
         ...
 
     async def failed(self, vm: str, words: str) -> None:
@@ -208,7 +208,7 @@ class ScheduledSnapshots:
         """See Scheduled."""
         for name in names:
             try:
-                await self._desk.drop(vm, name)
+                await self._desk.drop(vm, name, routine=True)
             except VclError as error:  # a clone is built on it, perhaps: it is tried after the next one
                 log.warning("vm %s: snapshot %s stays for now: %s", vm, name, error)
 

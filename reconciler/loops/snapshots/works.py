@@ -54,10 +54,15 @@ class Works:
         thing: str,
         work: Callable[[Callable[..., None]], Awaitable[T]],
         failed: Callable[[str], None] = lambda words: None,
+        *,
+        in_turn: bool = False,
     ) -> T:
         """What it gives. `work` is given whom to tell of its progress: the done share, and `left`. Raises
         what it raises, and ConflictError while there is other work for the VM, or after `cancel`. `failed` is
-        told why it came to nothing, if it was not refused: whoever waits for that may have gone."""
+        told why it came to nothing, if it was not refused: whoever waits for that may have gone.
+        `in_turn`: it waits for other work instead."""
+        while in_turn and (other := self._busy.get(vm)) is not None and not other.task.done():
+            await asyncio.wait({other.task})
         before = self.of(vm)
         if before is not None and not before.ended:
             raise ConflictError(

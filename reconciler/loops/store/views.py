@@ -7,7 +7,7 @@ callers that must tell the two apart ask `exists`.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -38,7 +38,7 @@ from reconciler.resources.records import (
 from reconciler.resources.schedules import BackupScheduleSpec, SnapshotScheduleSpec
 from reconciler.resources.shutdowns import ShutdownOrder
 from reconciler.resources.status import VmNodeStatus
-from reconciler.resources.virtualmachine import VirtualMachineSpec
+from reconciler.resources.virtualmachine import DiskSource, VirtualMachineSpec
 
 log = logging.getLogger(__name__)
 
@@ -153,6 +153,17 @@ class Views:
         started = pin.spec if pin is not None and pin.uid == uid else {}
         known = {place.disk: self._with_iso(place, started) for place in found if place is not None}
         return known if len(known) == len(found) else None
+
+    def awaited(self) -> Iterator[DiskSource]:
+        """What disks are still to be made of: that is done when their VM starts, which may be days away."""
+        for name, vm in self.specs(Kind.VIRTUAL_MACHINE).items():
+            record = self.spec_record(Kind.VIRTUAL_MACHINE, name)
+            places = (self.places(name, record.metadata.uid) if record is not None else None) or {}
+            for disk in vm.disks:
+                place = places.get(disk.name)
+                made = place is not None and place.identity and disk.image in (None, place.image)
+                if disk.source is not None and not made:
+                    yield disk.source
 
     def _with_iso(self, place: DiskPlace, started: Mapping[str, Any]) -> DiskPlace:
         """Earlier releases did not record of what a CD is a copy: what the VM was started with says it, and

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
 
 from reconciler.loops.backups.scheduled import ScheduledBackups
-from reconciler.loops.snapshots.schedules import Schedules
+from reconciler.loops.snapshots.schedules import ScheduledSnapshots, Schedules
 from reconciler.loops.status.backup_samples import backup_samples
 from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
@@ -68,6 +69,59 @@ async def test_one_is_made_when_its_time_comes_and_old_ones_go(world: Nightly) -
     assert await world.at("2026-12-24T02:59:00Z") == []
     nights = [f"2026-12-{day}T03:00:05Z" for day in (24, 25, 26)]
     assert await world.at(*nights) == nights[1:]
+
+
+@pytest.mark.parametrize("in_place", [False, True])
+async def test_one_stays_that_a_vm_is_to_be_restored_from_at_its_next_start(
+    world: Nightly, in_place: bool
+) -> None:
+    await world.run(ROOT)
+    await world.schedule(retention={"keepLast": 1})
+    nights = [f"2026-12-{day}T03:00:05Z" for day in (24, 25, 26, 27)]
+    await world.at(nights[0])
+    disk = {**ROOT, "source": {"backup": {"id": min(world.node.kept.jobs)}}}
+    if in_place:
+        await world.node.apply("old", {**SMALL, "disks": [ROOT]})
+        await world.node.until(lambda: world.node.phase("old") == "Running")
+        disk |= {"image": "old.root-2", "replaces": "ceph/old.root"}
+    await world.node.apply("old", {**SMALL, "runStrategy": "Halted", "disks": [disk]})
+    await world.node.until(
+        lambda: world.node.phase("old") == "Stopped" if in_place else world.node.views.vm("old")
+    )
+    assert await world.at(*nights[1:3]) == [nights[0], nights[2]]
+    await world.node.apply("old", {**SMALL, "disks": [disk]})
+    await world.node.until(lambda: world.node.phase("old") == "Running")
+    assert await world.at(nights[3]) == nights[3:]
+
+
+async def test_the_snapshot_of_an_earlier_backup_stays_for_a_clone_that_is_to_be_made(world: Nightly) -> None:
+    await world.run(ROOT)
+    await world.schedule()
+    await world.at("2026-12-24T03:00:00Z")
+    (first,) = await world.names()
+    disk = {**ROOT, "source": {"clone": {"image": "web.root", "snapshot": first}}}
+    await world.node.apply("copy", {**SMALL, "runStrategy": "Halted", "disks": [disk]})
+    await world.node.until(lambda: world.node.views.vm("copy") is not None)
+    await world.at("2026-12-25T03:00:00Z", "2026-12-26T03:00:00Z")
+    assert await world.names() == [first, "backup-nas-2026-12-26-030000"]
+
+
+async def test_a_snapshot_that_is_due_in_the_same_minute_hinders_neither(world: Nightly) -> None:
+    await world.run(ROOT)
+    await world.schedule(retention={"keepLast": 1})
+    same = {"schedule": "0 3 * * *", "vms": {"names": ["web"]}, "retention": {"keepLast": 1}}
+    await world.node.apply("same", same, Kind.SNAPSHOT_SCHEDULE)
+    await world.node.until(lambda: "same" in world.node.views.specs(Kind.SNAPSHOT_SCHEDULE))
+    snapshots = Schedules(world.node.context, ScheduledSnapshots(world.node.context, world.node.snapshots))
+    for day, loops in (
+        (24, (snapshots, world.loop)),
+        (25, (world.loop, snapshots)),
+        (26, (snapshots, world.loop)),
+    ):
+        world.clock.time = f"2026-12-{day}T03:00:00Z"
+        await asyncio.gather(*(loop.look() for loop in loops))
+        assert await world.at() == [world.clock.time]
+        assert sorted(await world.names()) == [f"{by}-2026-12-{day}-030000" for by in ("backup-nas", "same")]
 
 
 async def test_a_prune_that_fails_costs_no_further_backup_which_would_push_the_nights_out(

@@ -13,7 +13,7 @@ from reconciler.loops.status.backup_samples import snapshot_samples
 from reconciler.resources.kinds import Kind
 from reconciler.sim.clock import LoopClock
 from reconciler.sim.guests.guests import Faults
-from tests.loops.snapshots.one_node import ROOT, OneNode
+from tests.loops.snapshots.one_node import ROOT, SMALL, OneNode
 
 NIGHTLY = {"schedule": "0 3 * * *", "timeZone": "Europe/Berlin", "vms": {"names": ["web"]}}
 
@@ -65,6 +65,20 @@ async def test_one_is_taken_when_its_time_comes_in_its_time_zone(world: Schedule
     (sample,) = snapshot_samples(world.loop.last)
     assert sample.labels == {"vm": "web", "schedule": "nightly"}
     assert datetime.fromtimestamp(sample.value, UTC).isoformat() == "2026-12-24T02:00:03+00:00"
+
+
+@pytest.mark.parametrize("image", ["web.root", "another.root"])
+async def test_one_stays_that_a_clone_is_to_be_made_of_at_its_first_start(
+    world: Scheduled, image: str
+) -> None:
+    await world.run(ROOT)
+    await world.schedule(retention={"keepLast": 1})
+    (first,) = await world.at("2026-12-24T02:00:00Z")
+    disk = {**ROOT, "source": {"clone": {"image": image, "snapshot": first}}}
+    await world.node.apply("copy", {**SMALL, "runStrategy": "Halted", "disks": [disk]})
+    await world.node.until(lambda: world.node.views.vm("copy") is not None)
+    *older, _ = await world.at("2026-12-25T02:00:00Z", "2026-12-26T02:00:00Z")
+    assert older == ([first] if image == "web.root" else [])
 
 
 async def test_what_was_missed_is_made_up_for_once_also_by_another_daemon(world: Scheduled) -> None:
