@@ -48,6 +48,8 @@ metadata: {{name: {name}}}
 spec: {{unschedulable: {closed}, overcommit: {{cpu: 16}}}}
 ---
 """
+_BROKEN = re.compile(r"Kernel panic|: [0-9a-f]{4} \[#1\]")
+"""A panic, or the first oops: after that a guest may count on, and never let go of a disk."""
 STILL = 10.0
 """Seconds in which a guest that can would have counted on, and QEMU have suspended it."""
 _LINE = re.compile(r"vcl-guest: (?:booted|disk found (\d+)|boot (\d+) (\w+)|tick (\d+))")
@@ -218,7 +220,7 @@ class Proofs(Watched):
         # One that stands still from the start has told nothing where it arrived.
         been = {vm: {*self.homes(vm), *filter(told.get, told)} for vm, told in consoles.items()}
         moved = [vm for vm, nodes in been.items() if len(nodes) > 1]
-        panicked = lambda vm: any("Kernel panic" in text for text in consoles[vm].values())  # noqa: E731
+        panicked = lambda vm: any(map(_BROKEN.search, consoles[vm].values()))  # noqa: E731
         for vm in moved:
             for name, text in consoles[vm].items():
                 print(f"--- {vm} on {name}\n{text[:6000]}")
