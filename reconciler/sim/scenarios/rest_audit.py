@@ -40,6 +40,8 @@ class RestAudit:
         self._read = read
         self._running: set[tuple[str, str]] = set()
         """By host and incarnation."""
+        self._last: dict[str, tuple[str, str]] = {}
+        """Of each VM the run that began last: a fenced host may end an earlier one after it."""
         self._told: set[str] = set()
         """The VMs whose last guest vcl has ended."""
         self._drained: set[str] = set()
@@ -115,13 +117,16 @@ class RestAudit:
             for guest in guests:
                 run = host, guest.incarnation
                 if guest.life is Life.ALIVE and guest.pause is PauseReason.NONE:
+                    if run not in self._running:
+                        self._last[guest.name] = run
                     self._running.add(run)
                 elif guest.life is Life.ENDED and run in self._running:
                     self._running.remove(run)
                     if not self._by_vcl(guest):
                         self._told.discard(guest.name)
                         continue
-                    self._told.add(guest.name)
+                    if run == self._last[guest.name]:
+                        self._told.add(guest.name)
                     if not self._has_reason(host, guest):
                         self.broken.append(f"vm {guest.name} was ended on {host} for nothing")
 

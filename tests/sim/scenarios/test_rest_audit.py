@@ -13,9 +13,10 @@ from reconciler.planning.guests import release
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.guests.view import VmView
 from reconciler.planning.power.node_intents import NodeVerb
+from reconciler.resources.domains import ExitReason
 from reconciler.resources.rebalancing import RebalanceScope
 from reconciler.resources.records import Claim, NodeIntent
-from reconciler.sim.guests.guests import ALL, Faults, GuestFaults
+from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, end
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
 from reconciler.sim.scenarios.rest_audit import LATE
@@ -26,9 +27,10 @@ from reconciler.sim.scenarios.verbs import (
     ask_to_rebalance,
     ask_to_shut_down,
 )
-from reconciler.sim.scenarios.writing import cluster_text, document
+from reconciler.sim.scenarios.writing import cluster_text, document, virtual_machine
 from reconciler.sim.world import World
 from tests.loops.people import ROOT, People, vm
+from tests.sim.site.site import Site
 
 FILE = "/files/web.root.raw"
 
@@ -144,3 +146,28 @@ def test_a_vcl_that_takes_a_cordon_for_a_drain_is_found(people: People, monkeypa
     ask_of_node(people.cluster, "r1", NodeVerb.CORDON, people.home("web"))
     with pytest.raises(InvariantBroken, match=f"vm web is moved from {people.home('web')} for nothing"):
         people.world.run_for(LATE)
+
+
+def test_a_copy_that_a_fenced_host_ends_late_says_nothing_of_how_the_last_run_has_ended() -> None:
+    with World(seed=3) as world:
+        site = Site(world, audited=False).started()
+        Invariants(site.cluster, rest=True)
+
+        def save(on: str, more: str) -> None:
+            text = virtual_machine("web", disk="1Gi").replace(b"\nspec:\n", f"\nspec:\n  {more}\n".encode())
+            site.cluster.save(on, "web.yaml", text)
+            world.run_for(5.0)
+
+        save("r1", "runStrategy: RerunOnFailure")
+        first = site.owner()
+        site.vanish(first)
+        site.failed_over_from(first)
+        second = site.owner()
+        (guest,) = site.cluster.guests(second)
+        site.cluster.excused.add(guest.incarnation)
+        site.cluster.put(second, end(guest, ExitReason.SHUTDOWN))
+        world.run_for(5.0)
+        site.awake(first)
+        world.run_until(lambda: not site.alive_on(first), 30.0, "the earlier copy is ended")
+        save(second, "runStrategy: RerunOnFailure\n  priority: 1")
+        assert (site.owner(), site.claim().exit) == ("", "Shutdown")
