@@ -483,7 +483,6 @@ def test_a_daemon_that_comes_back_after_the_start_ends_nothing(lab: Lab, ceph: b
     assert list(lab.cluster.guests(home)) == before
 
 
-@pytest.mark.slow
 def test_a_disk_that_refuses_the_order_is_told_of_and_nothing_is_begun(lab: Lab) -> None:
     lab.cluster.hosts["r2"].orders.refuses = True
     with pytest.raises(Exception, match="No space left"):
