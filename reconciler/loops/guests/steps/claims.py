@@ -57,11 +57,12 @@ async def commit_claim(
             cure="stop the other one, or name another device",
         )
     if any(key.startswith(keys.DISKS) for key in lost):
-        deleted = job.record is not None and job.record.metadata.deletion_timestamp
-        other = "name the image and its pool in that one's manifest to keep it" if deleted else ""
+        instead = "give this VM an image of its own"
+        if job.record is not None and job.record.metadata.deletion_timestamp:
+            instead = "name the image and its pool in that one's manifest to keep it"
         raise ImageInUse(
             f"its image is held by another VM or operation: {await holders_of(context, lost)}",
-            cure=f"stop the other one, or {other or 'give this VM an image of its own'}",
+            cure=f"stop the other one, or {instead}",
         )
     if lost:
         raise ConflictError(f"the claim of {job.name} was decided on an old state: {', '.join(lost)}")
