@@ -15,7 +15,7 @@ from reconciler.ports.disks import RenamedPool
 from reconciler.resources import keys
 from reconciler.resources.errors import DiskError, ImageInvalid, ImageMissing
 from reconciler.resources.images import RbdIdentity, RbdName
-from reconciler.resources.records import Claim, SchemaRecord
+from reconciler.resources.records import Claim
 
 RENAMED = 3
 """The first schema with the names of today."""
@@ -75,8 +75,7 @@ async def with_former(context: NodeContext, identities: Iterable[str]) -> frozen
 def _count(context: NodeContext) -> bool:
     """Asked of all claims until it is over: then nobody makes such claims any more."""
     if context.pools.former_names:
-        schema = context.views.record(keys.SCHEMA, SchemaRecord)
         claims = context.views.records(keys.CLAIMS, Claim).values()
-        old = schema is None or schema.version < RENAMED
+        old = context.views.schema() < RENAMED
         context.pools.former_names = old or any(claim.by_former_names for claim in claims)
     return context.pools.former_names

@@ -25,7 +25,7 @@ from reconciler.resources.errors import InvalidInput
 from reconciler.resources.infrastructure import NodeSpec
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord, MigrationSide
-from reconciler.resources.records import Claim, SchemaRecord, Session, SpecRecord, VolumeRecord
+from reconciler.resources.records import Claim, Session, SpecRecord, VolumeRecord
 from reconciler.resources.status import NodeMasterStatus, NodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
@@ -136,8 +136,7 @@ def cannot_migrate(
     """Why a VM cannot be migrated live at all, or nothing. `able`: the controllers of its node that can, when
     that is not to be read from what the node reports."""
     claim, homes = views.claim(name), _homes(views, name, vm)
-    schema = views.record(keys.SCHEMA, SchemaRecord)
-    if schema is None or schema.version < SCHEMA:
+    if views.schema() < SCHEMA:
         return TOO_OLD
     if homes:
         return f"it has a disk that only node {' and node '.join(homes)} can reach"

@@ -31,6 +31,7 @@ from reconciler.resources.records import (
     Intent,
     NodeIntent,
     Pin,
+    SchemaRecord,
     Session,
     SpecRecord,
     load,
@@ -92,6 +93,11 @@ class Views:
             decoded = None
         self._decoded[key] = (item.revision, decoded)
         return decoded
+
+    def schema(self) -> int:
+        """The store's, which the daemons of all members know; 0 when it does not say."""
+        record = self.record(keys.SCHEMA, SchemaRecord)
+        return record.version if record is not None else 0
 
     def records(self, prefix: str, cls: type[T]) -> dict[str, T]:
         """Those under a prefix that can be read, by the rest of their keys, sorted."""
