@@ -23,10 +23,11 @@ from reconciler.planning.manifests.values import (
     StoredObject,
     StoreView,
 )
+from reconciler.planning.membership.newer_fields import for_schema
 from reconciler.ports.manifests import ApplyInput
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Intent, SchemaRecord, SpecRecord
+from reconciler.resources.records import Intent, SpecRecord
 from reconciler.resources.scans import ManifestFile, Scan
 from reconciler.resources.status import ManifestStatus
 
@@ -48,6 +49,7 @@ class ManifestReader:
         self._parse = parse
         self._views = views
         self._files: dict[str, FileView] = {}
+        self._schema = 0
         self._since: _Since = {}
         self._here: _Since = {}
         self.refused: dict[str, str] = {}
@@ -66,6 +68,8 @@ class ManifestReader:
     async def files(self, scan: Scan, sides: Mapping[str, Side], now: float) -> tuple[FileView, ...]:
         """Every file that counts, the directory's or the store's, parsed, with its age at `now`."""
         chosen = self._chosen(scan, sides)
+        if self._schema != self._views.schema():  # what a file may say depends on it
+            self._schema, self._files = self._views.schema(), {}
         found: dict[str, FileView] = {}
         for file in chosen:
             view = self._files.get(file.path)
@@ -88,8 +92,9 @@ class ManifestReader:
         return chosen
 
     def parse(self, path: str, data: bytes) -> FileView:
-        """Bytes that are not in the directory (yet)."""
-        return file_view(self._parse(path, data), digest=digest(data), data=data)
+        """What these bytes define, in the directory or not (yet)."""
+        parsed = for_schema(self._parse(path, data), self._views.schema())
+        return file_view(parsed, digest=digest(data), data=data)
 
     async def read(self, path: str, data: bytes) -> FileView:
         """The same beside whatever else is done: it can take a second."""
@@ -112,7 +117,6 @@ class ManifestReader:
                 unreadable_keys.add(key)
             else:
                 objects[key] = StoredObject(record=record, revision=item.revision)
-        schema = self._views.record(keys.SCHEMA, SchemaRecord)
         return StoreView(
             files=self._stored_files(),
             objects=objects,
@@ -122,7 +126,7 @@ class ManifestReader:
             placed=self._placed(),
             owners=frozenset(keys.owner_of(item.key) for item in self._views.cache.prefix(keys.PLACES)),
             absence=self._views.cluster_spec().deletion,
-            mixed=schema is not None and schema.version < KEPT_SCHEMA,
+            mixed=0 < self._views.schema() < KEPT_SCHEMA,
         )
 
     def _placed(self) -> frozenset[ObjectKey]:
@@ -135,7 +139,7 @@ class ManifestReader:
     def _view(self, file: ManifestFile) -> FileView:
         if file.data is None:
             return unreadable(file.path, file.error or f"{file.path} cannot be read")
-        return file_view(self._parse(file.path, file.data), digest=file.digest, data=file.data)
+        return self.parse(file.path, file.data)
 
     def _stored_files(self) -> dict[str, StoredFile]:
         fresh: dict[str, StoredFile] = {}

@@ -15,11 +15,14 @@ from reconciler.loops.disks.operations import ImageOperations
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.snapshots.images import SnapshotImages
 from reconciler.loops.snapshots.taking import Taking, Wanted
+from reconciler.planning.membership.schema import UPGRADE_ALL
 from reconciler.planning.snapshots.gathering import VmSnapshot
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError
 
 Progress = Callable[[float], None]
+SCHEMA = 3
+"""In a store of a lower one there is a daemon that knows of no rollbacks."""
 
 
 class Reverting:
@@ -39,6 +42,11 @@ class Reverting:
     async def revert(self, vm: str, snapshot: VmSnapshot, safety: str, progress: Progress) -> None:
         """To `snapshot`; `safety`: what the one of how it is now is to be called, empty when that is half of
         something. Raises ConflictError, DiskError, StoreError."""
+        if safety and self._context.views.schema() < SCHEMA:
+            raise ConflictError(
+                f"a node runs an older vcld, which would start '{vm}' on half of a rollback that breaks off",
+                cure=UPGRADE_ALL,
+            )
         claim = self._context.views.claim(vm)
         if claim is not None and claim.node:
             raise ConflictError(

@@ -14,6 +14,7 @@ from reconciler.resources.records import STORE_SCHEMA
 STORE_SCHEMA_OLDEST = 1
 KNOWN_SCHEMAS = (STORE_SCHEMA_OLDEST, STORE_SCHEMA)
 """The lowest and the highest schema that this program reads and writes."""
+UPGRADE_ALL = "upgrade all nodes first: `vcl cluster status` names those that are left"
 
 
 def schema_problem(version: int, known: tuple[int, int]) -> str:

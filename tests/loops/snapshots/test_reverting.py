@@ -16,7 +16,7 @@ from reconciler.resources.images import RbdName
 from reconciler.resources.inventories import Inventory, Stray
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
-from reconciler.resources.records import Intent, dump
+from reconciler.resources.records import Intent, SchemaRecord, dump
 from tests.loops.snapshots.one_node import DATA, ROOT, SMALL, OneNode
 
 
@@ -55,6 +55,15 @@ async def test_the_disks_are_what_they_were_and_how_they_were_before_is_kept(wor
     assert (content(world, "web.root"), content(world, "web.data")) == ("new", "new")
     await world.node.intend("web", Intent(run="Start", start="1"))
     await world.node.until(lambda: world.node.phase("web") == "Running")
+
+
+async def test_none_begins_while_an_older_node_could_start_the_vm_on_half_of_it(world: OneNode) -> None:
+    await kept(world)
+    await world.node.put(keys.SCHEMA, dump(SchemaRecord(version=2)))
+    await world.node.until(lambda: world.node.views.schema() == 2)
+    with pytest.raises(ConflictError, match="a node runs an older vcld"):
+        await world.node.snapshots.roll_back("web", "s")
+    assert (content(world, "web.root"), await world.names()) == ("new", ["s"])
 
 
 async def test_a_vm_that_runs_is_not_rolled_back(world: OneNode) -> None:
