@@ -188,10 +188,21 @@ def first(failover: FailoverRecord, step: StepName) -> float | None:
 
 def last_running(failover: FailoverRecord) -> float | None:
     """When the last of its VMs ran; None while one does not."""
-    reached = [vm.reached(VmStep.RUNNING) for vm in failover.vms if not vm.ended]
+    reached = [vm.reached(VmStep.RUNNING) for vm in map(until_it_ran, failover.vms) if not vm.ended]
     if not reached or not all(reached):
         return None
     return max(mark.after for mark in reached if mark is not None)
+
+
+def until_it_ran(vm: VmFailover) -> VmFailover:
+    """Its part in the failover. A VM is followed for longer, for its agent's answer, so the record may also
+    have a migration, a stop or the next failover."""
+    ran = next((mark for mark in vm.marks if mark.step is VmStep.RUNNING), None)
+    if ran is None:
+        return vm
+    marks = vm.marks[: vm.marks.index(ran) + 1]
+    answered = [mark for mark in vm.marks if mark.step is VmStep.GUEST_UP and mark.node == ran.node]
+    return VmFailover(name=vm.name, node=ran.node, marks=(*marks, *answered))
 
 
 def _with_vms(failover: FailoverRecord, record: FenceRecord) -> tuple[VmFailover, ...]:

@@ -7,9 +7,10 @@ VM is told to wait for is what the fencing itself recorded as missing, and nothi
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
-from reconciler.planning.fencing.failover import first, last_running, phase_of, up
+from reconciler.planning.fencing.failover import first, last_running, phase_of, until_it_ran, up
 from reconciler.planning.status.snapshots import Reader, Snapshot
 from reconciler.resources import keys
 from reconciler.resources.codec import encode
@@ -111,6 +112,7 @@ def failover_object(snapshot: Snapshot, name: str) -> dict[str, Any] | None:
 
 
 def _failover_status(record: FailoverRecord) -> dict[str, Any]:
+    record = replace(record, vms=tuple(map(until_it_ran, record.vms)))
     shown: dict[str, Any] = encode(record)
     for hidden in ("incident", "id", "number"):
         shown.pop(hidden, None)

@@ -209,3 +209,23 @@ def in_a_terminal(api: Any, typed: str) -> int:
         os.close(theirs)
         os.close(ours)
     return done.returncode
+
+
+@pytest.mark.parametrize(
+    "later",
+    [
+        VmFacts(bound="r3", owner="r3", started=True, running=True, guest=True),
+        VmFacts(bound="r2", note="its next host has died too"),
+        VmFacts(wanted=False, note="stopped by `vcl stop`"),
+        VmFacts(exists=False, note="it was deleted"),
+    ],
+)
+def test_what_becomes_of_a_vm_after_it_ran_again_is_no_part_of_the_failover(later: VmFacts) -> None:
+    story = copied(begun(record(), 1), finished(released(record(), ["web"], stamp(4.6)), stamp(4.7)))
+    story = observed(story, {"web": VmFacts(bound="r1", owner="r1", started=True, running=True)}, 6.0, "r1")
+    before, after = (
+        merged({keys.failover("r3-12"): each}, Kind.FAILOVER, "r3-12")["status"]
+        for each in (story, observed(story, {"web": later}, 200.0, "r1"))
+    )
+    assert after["seconds"]["running"] == 6.0
+    assert after == before
