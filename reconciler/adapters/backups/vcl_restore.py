@@ -193,7 +193,7 @@ def open_part(body: bytes, told: tuple[int, int], file: str, place: str, key: Pl
     except RestoreError:
         raise
     except Exception as error:  # each decompressor has errors of its own, and so has the cipher
-        raise Damaged(file, f"is damaged: {error or type(error).__name__}") from error
+        raise Damaged(file, f"is damaged: {str(error) or type(error).__name__}") from error
 
 
 def block_file(name: str, key: Plain) -> str:

@@ -252,7 +252,7 @@ def tls_words(error: BaseException) -> str:
     if isinstance(error, ssl.SSLError):
         reason = (error.reason or str(error)).replace("_", " ").lower()
         return f"no TLS connection: {reason}"
-    return f"the connection broke: {error or type(error).__name__}"
+    return f"the connection broke: {str(error) or type(error).__name__}"
 
 
 def _forgotten(visit: Visit, sock: socket.socket, _: object) -> None:

@@ -9,6 +9,7 @@ import socket
 
 import pytest
 
+from reconciler.adapters.membership.door import tls_words
 from reconciler.testing.mesh_network import HERE, options, running
 
 
@@ -26,3 +27,7 @@ async def test_a_connection_that_arrives_as_the_daemon_ends_is_closed(steps: int
                 assert await asyncio.to_thread(client.recv, 1) == b""
         sockets = [each for each in gc.get_objects() if isinstance(each, socket.socket)]
         assert [each for each in sockets if each.fileno() >= 0 and each.getsockname()[1:2] == (port,)] == []
+
+
+def test_an_error_without_words_is_told_by_its_name() -> None:
+    assert tls_words(ConnectionResetError()) == "the connection broke: ConnectionResetError"
