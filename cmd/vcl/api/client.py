@@ -7,6 +7,7 @@ verb to verb.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -20,6 +21,8 @@ from vcl.api.ways import OwnSocket, Way
 from vcl.api.ways import Unreachable as Unreachable
 
 ROOT = "/apis/vcl/v1"
+NO_SUCH_CALL = r"there is no (kind '\w+'$|'.*' in this API)"
+"""In the releases that lack a call, only these words tell that from an object that is not there."""
 
 Object = dict[str, Any]
 
@@ -191,8 +194,11 @@ def _status_object(data: bytes) -> Object:
 
 def _api_error(code: int, status: Object) -> ApiError:
     details = status.get("details") or {}
+    message = str(status.get("message") or f"vcld answered {code}")
+    if code == 404 and (lacks := re.match(NO_SUCH_CALL, message)):
+        message, details = lacks[0], {"cure": "if that node's vcld is older than this vcl, upgrade it"}
     return ApiError(
-        str(status.get("message") or f"vcld answered {code}"),
+        message,
         code=code,
         reason=str(status.get("reason") or ""),
         cure=str(details.get("cure") or ""),

@@ -13,7 +13,7 @@ from reconciler.planning.telling.lines import clean, render
 from reconciler.resources.errors import BackupError, NotFound, VclError
 from reconciler.resources.kinds import Kind, info_for
 from reconciler.resources.quantity import format_bytes, human_bytes
-from vcl.api.client import Client
+from vcl.api.client import Client, is_not_found
 from vcl.api.session import UsageError, complain, connect, warn
 from vcl.api.targets import checked_name, vm_names
 from vcl.backups.care import check, remove
@@ -29,6 +29,8 @@ app = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_co
 VM = info_for(Kind.VIRTUAL_MACHINE)
 PATIENCE = 60.0
 """Seconds that the daemon may take for a request; a backup that takes longer goes on, and is asked about."""
+BY_THE_WAY = 5.0
+"""Seconds for an answer that a list can do without."""
 
 Object = dict[str, Any]
 Target = Annotated[str, typer.Option("--target", help="The BackupTarget; default: the only one")]
@@ -146,7 +148,8 @@ def list_(
     chosen = output.parse_format(output_format, ("wide", "name", "yaml", "json"))
     place, secret = opened(ctx, target, directory, key)
     names, items, well = set(vm_names(vms or (), "backup list")), [], True
-    for id in guarded(lambda: backups(place)):
+    ids = guarded(lambda: backups(place))
+    for id in ids:
         if not names or id.partition("/")[0] in names:
             try:
                 head = backup_of(place, id, secret).head
@@ -158,8 +161,9 @@ def list_(
                 continue
             items.append({"id": id, **{key: value for key, value in head.items() if key != "manifest"}})
     if not directory:
+        there = {id.partition("/")[0] for id in ids}
         for name in sorted(names):
-            say_work(name, kept_at(connect(ctx), name, "backups")[2])
+            _say_under_way(connect(ctx), name, has_backups=name in there)
     if items or well:
         _print(items, chosen, headers=not no_headers)
     return 0 if well else 1
@@ -318,6 +322,17 @@ def prune(
         raise NotFound(f"there is no backup {unknown[0]}", cure="'vcl backup list' shows them")
     remove(place, ids or (), secret)
     return 0
+
+
+def _say_under_way(client: Client, name: str, *, has_backups: bool) -> None:
+    """Its backups are needed most when the VM or its host is gone, so neither has to answer."""
+    try:
+        say_work(name, kept_at(client.within(BY_THE_WAY), name, "backups")[2])
+    except VclError as error:
+        if not has_backups:  # the name may be mistyped
+            raise
+        if not is_not_found(error):
+            warn(f"{name}: whether a backup is under way is not known: {error.message}")
 
 
 def _boot(client: Client, name: str, target: str) -> int:

@@ -20,11 +20,14 @@ import typer
 from reconciler.resources.encodings import as_utf8, like
 from reconciler.resources.errors import InvalidInput, VclError
 from reconciler.resources.kinds import KindInfo
+from reconciler.resources.manifest import ParsedFile
 from vcl.api.client import Client
-from vcl.api.session import UsageError, connect
+from vcl.api.session import UsageError, connect, warn
 from vcl.api.targets import one_target
 from vcl.manifests.applying import Place, manifest_path, print_report, problems, results, submit
 from vcl.manifests.inputs import Input
+from vcl.manifests.reading import read_files
+from vcl.printing.output import named
 
 MARK = "# vcl: "
 HEAD = (
@@ -122,10 +125,20 @@ class _Edit:
         sent = submit(self.client, [self._input(text)], dry_run=False, place=place)
         if not print_report(sent.report):
             raise InvalidInput("the edit was not saved")
+        before, after = read_files([self._input(as_utf8(self.original)), self._input(text)])
+        for label in sorted(_defined(before) - _defined(after)):
+            warn(
+                f"{label} is not in {self.path} any more: unless another file defines it, it is deleted; "
+                f"'vcl undelete {label}' brings it back"
+            )
         return 0
 
     def _input(self, text: bytes) -> Input:
         return Input(name=self.path, data=like(self.original, text))
+
+
+def _defined(file: ParsedFile) -> set[str]:
+    return {named(each.kind.value, each.name) for each in file.documents}
 
 
 def problem_header(found: Sequence[str]) -> bytes:

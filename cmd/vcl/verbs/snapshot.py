@@ -160,8 +160,13 @@ def rollback(
         if perform(ctx, VERB, Which(words=[_vm(vm)]), How(wait=True, force=False, timeout="10m")):
             return 1
         client, path, _ = _at(first, vm)
-    asked = client.post(f"{path}/{quote(name, safe='')}/rollback", {}, at_least=PATIENCE)
-    done = finish(client, path, asked)
+    try:
+        asked = client.post(f"{path}/{quote(name, safe='')}/rollback", {}, at_least=PATIENCE)
+        done = finish(client, path, asked)
+    except VclError:
+        if ran:
+            warn(f"{_vm(vm)} stays stopped; 'vcl start {_vm(vm)}' starts it")
+        raise
     print(f"{VM.singular}/{_vm(vm)} is as it was at snapshot {name}")
     safety = done["safety"] or max(  # none is made of disks that were half of something
         (str(each["name"]) for each in _items(client.get(path)) if _safety(each)), default=""

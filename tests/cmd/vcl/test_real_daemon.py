@@ -136,6 +136,22 @@ def test_fields_and_labels_are_changed_in_the_file_that_the_user_wrote(
 
 
 @pytest.mark.slow
+def test_an_edit_tells_what_else_it_takes_out_of_the_file(
+    vcl: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "both.yaml"
+    file.write_text(f"{WEB.replace('web', 'stays')}---\n{WEB.replace('web', 'goes')}")
+    vcl("apply", "-f", str(file), "--wait")
+    monkeypatch.setenv("VISUAL", "sed -i '/^---/,$d'")
+    told = vcl("edit", "vm", "stays", notes=True)
+    assert "warning: virtualmachine/goes is not in " in told
+    assert "'vcl undelete virtualmachine/goes'" in told
+    vcl("undelete", "virtualmachine/goes")
+    assert vcl("label", "vm", "goes", "back=yes") == "virtualmachine/goes labeled\n"
+    vcl("delete", "vm", "stays", "goes")
+
+
+@pytest.mark.slow
 def test_what_happened_is_told(vcl: Any, tmp_path: Path) -> None:
     file = tmp_path / "db.yaml"
     file.write_text(WEB.replace("web", "db"))
@@ -326,6 +342,8 @@ def test_a_vm_comes_back_from_a_backup_as_itself_as_another_and_as_a_file(
     assert filled(images / "other.root.qcow2", 1)
     assert filled(images / "shop.root.qcow2", 2)
     assert "shop runs" in vcl("backup", "restore", id, "--vm", "shop", code=1)
+    vcl("delete", "vm", "shop", "other", "--purge", "--yes")
+    assert vcl("backup", "list", "shop", "-o", "name", notes=True) == f"{id}\n", "it outlives its VM"
+    assert "'shpo'" in vcl("backup", "list", "shpo", code=1)
     assert "1 backups deleted" in vcl("backup", "prune", id)
     assert "there are no backups yet" in vcl("backup", "list", notes=True)
-    vcl("delete", "vm", "shop", "other", "--purge", "--yes")
