@@ -88,6 +88,8 @@ class Node:
         self._settings = settings
         self.warm: Warm | None = None
         """What starts its vcld, if that is to be quick."""
+        self.release = settings.release
+        """See LabSettings; it counts from the next start of vcld on."""
 
     @property
     def manifests(self) -> Path:
@@ -161,9 +163,9 @@ class Node:
 
     def start_vcld(self, *options: str, wait: bool = True, timeout: float = 30.0) -> None:
         """By default returns when it answers. No-op when it runs."""
-        if self.warm is None or options:
+        if self.warm is None or options or self.release:
             command = (sys.executable, "-m", "vcld.main", *options)
-            self.host.spawn(VCLD, *command, env=self._settings.environment)
+            self.host.spawn(VCLD, *command, env={**self._settings.environment, **self._programs()})
         else:
             self.host.spawn_warm(VCLD, self.warm, env=self._settings.environment)
         if wait:
@@ -184,6 +186,9 @@ class Node:
         """As an upgrade does it; guests go on."""
         self.host.end(VCLD, signal.SIGTERM)
 
+    def _programs(self) -> dict[str, str]:
+        return {"PYTHONPATH": f"{self.release}:{self.release}/cmd"} if self.release else {}
+
     def _libvirt_answers(self) -> bool:
         if self.host.daemon(LIBVIRTD) is None:
             raise LabFailed(f"libvirtd of {self.name} ended; see {self.host.log(LIBVIRTD)}")
@@ -199,7 +204,7 @@ class Node:
 
     def vcl(self, *arguments: str, check: bool = True, timeout: float = 90.0) -> Any:
         """`vcl ARGUMENTS` on this node; the finished process."""
-        return self.host.run("vcl", *arguments, check=check, timeout=timeout)
+        return self.host.run("vcl", *arguments, check=check, timeout=timeout, env=self._programs())
 
     def ask(self, *arguments: str) -> Any:
         """What `vcl ARGUMENTS -o json` says; None when it fails."""

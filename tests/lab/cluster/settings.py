@@ -32,7 +32,7 @@ class LabSettings:
     """`nodes`: how many; `ceph`: whether it runs, which vcld needs; `vcld`: whether it runs on the nodes;
     `tls`: of the mesh; `tls_into`: hosts that guests are migrated to encrypted; `layout`, `ceph_settings`:
     see there; `config` is laid over what the lab writes into each vcld.yaml, one level deep; `environment`:
-    more of it for each vcld."""
+    more of it for each vcld; `release`: another checkout than this one, from which vcld and vcl are run."""
 
     nodes: int = 3
     ceph: bool = True
@@ -43,6 +43,7 @@ class LabSettings:
     ceph_settings: CephSettings = CephSettings.RECOMMENDED
     config: Mapping[str, Any] = field(default_factory=dict)
     environment: Mapping[str, str] = field(default_factory=dict)
+    release: str = ""
 
     def keep(self, directory: Path) -> None:
         """Write them down for `kept`."""
