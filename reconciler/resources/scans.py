@@ -41,6 +41,11 @@ class Scan:
     passing: float = 0.0
     conflicts: tuple[str, ...] = ()
 
+    @property
+    def git_busy(self) -> bool:
+        """Whether it is `busy`, by the first release's name: this module is public."""
+        return bool(self.busy)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Base:

@@ -55,6 +55,7 @@ def tree(tmp_path: Path) -> Tree:
 
 def test_a_tree_at_rest(tree: Tree) -> None:
     assert tree.look().busy == ""
+    assert not tree.look().git_busy
     assert tree.passing() == []
 
 
@@ -62,6 +63,7 @@ def test_a_rebase_that_stopped_at_a_conflict(tree: Tree) -> None:
     tree.git("rebase", "main", fails=True)
     scan = tree.look()
     assert "in the middle of a rebase" in scan.busy
+    assert scan.git_busy
     assert [file.path for file in scan.files] == ["a.yaml"]
     assert tree.passing() == ["a.yaml"]
     tree.git("rebase", "--abort")
