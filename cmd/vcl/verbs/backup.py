@@ -329,10 +329,10 @@ def _say_under_way(client: Client, name: str, *, has_backups: bool) -> None:
     try:
         say_work(name, kept_at(client.within(BY_THE_WAY), name, "backups")[2])
     except VclError as error:
-        if not has_backups:  # the name may be mistyped
-            raise
         if not is_not_found(error):
             warn(f"{name}: whether a backup is under way is not known: {error.message}")
+        elif not has_backups:  # the name may be mistyped
+            raise
 
 
 def _boot(client: Client, name: str, target: str) -> int:
