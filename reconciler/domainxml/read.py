@@ -16,7 +16,7 @@ from reconciler.domainxml.elements import child, children, in_bytes, number, tex
 from reconciler.domainxml.essentials import agent_target
 from reconciler.domainxml.hostdevs import host_addresses
 from reconciler.domainxml.metadata import Ownership
-from reconciler.domainxml.names import DISK_ALIAS, NIC_ALIAS, named_by
+from reconciler.domainxml.names import DISK_ALIAS, NIC_ALIAS, disk_serial, named_by
 from reconciler.domainxml.parse import parse
 
 
@@ -45,6 +45,10 @@ class DiskFacts:
     read_only: bool = False
     shareable: bool = False
     writable: tuple[str, ...] = ()
+
+    def answers_to(self, name: str) -> bool:
+        """Whether the spec's disk of that name goes over this one, whichever image it is."""
+        return name in (self.name, self.target, self.serial) or self.serial == disk_serial(name)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,12 +20,14 @@ from reconciler.resources.virtualmachine import Disk, VirtualMachineSpec
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NamedImage:
-    """An image by the disk that it is for. `problem`: why nothing is known of it."""
+    """An image by the disk that it is for. `problem`: why nothing is known of it; `written`: whether the
+    guest may write to it."""
 
     disk: str
     pool: str
     image: str
     problem: str = ""
+    written: bool = True
 
 
 def disks_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> tuple[Disk, ...]:
@@ -42,14 +44,19 @@ async def images_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> 
     """Every image of the VM called `name`; a disk of its domainXML goes by its target, such as `vdb`."""
     default = context.views.cluster_spec().default_pool
     found = [
-        NamedImage(disk=disk.name, pool=pool_of(disk, default), image=disk.image_name(name))
+        NamedImage(
+            disk=disk.name,
+            pool=pool_of(disk, default),
+            image=disk.image_name(name),
+            written=not disk.read_only,
+        )
         for disk in disks_of(context, name, vm)
     ]
     named = {(each.pool, each.image) for each in found}
-    for target, path in _own(vm):
+    for target, path, written in own_network_disks(vm):
         image = await _named(context, target, path)
         if image is not None and (image.pool, image.image) not in named:
-            found.append(image)
+            found.append(replace(image, written=written))
     return tuple(found)
 
 
@@ -58,17 +65,19 @@ def written_by_xml(vm: VirtualMachineSpec) -> tuple[str, ...]:
     return describe_xml(vm.domain_xml).writable if vm.domain_xml is not None else ()
 
 
-def _own(vm: VirtualMachineSpec) -> tuple[tuple[str, str], ...]:
-    """The network disks of its domainXML: target and path."""
+def own_network_disks(vm: VirtualMachineSpec) -> tuple[tuple[str, str, bool], ...]:
+    """Those of its domainXML: target, path, and whether the guest writes to it. It does not to a CD, nor to
+    one that a disk of the spec goes over."""
     if vm.domain_xml is None:
         return ()
     try:
         facts = describe_xml(vm.domain_xml)
     except DomainXmlInvalid:
         return ()  # `ManifestValid` says so; nothing of it runs
-    disks = [(disk.target or disk.alias, disk.source) for disk in facts.disks]
-    disks += [("nvram", facts.nvram)] if facts.nvram else []
-    return tuple((target, path) for target, path in disks if RbdName.parse(path) is not None)
+    idle = [own for own in facts.disks if own.read_only or any(own.answers_to(it.name) for it in vm.disks)]
+    disks = [(own.target or own.alias, own.source, own not in idle) for own in facts.disks]
+    disks += [(NVRAM, facts.nvram, True)] if facts.nvram else []
+    return tuple(disk for disk in disks if RbdName.parse(disk[1]) is not None)
 
 
 async def _named(context: NodeContext, target: str, path: str) -> NamedImage | None:

@@ -74,7 +74,7 @@ class SnapshotDesk:
         images = await self._images.of(vm)
         found = await self._images.gathered(images)
         return Shown(
-            items=found.whole,
+            items=tuple(self._images.without_idle(vm, each) for each in found.whole),
             reverting=await self._images.reverting(images),
             work=self._works.of(vm),
         )

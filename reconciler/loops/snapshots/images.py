@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
-from reconciler.loops.disks.vm_disks import images_of
+from reconciler.loops.disks.vm_disks import images_of, own_network_disks
 from reconciler.loops.host.context import NodeContext
-from reconciler.planning.snapshots.gathering import Gathered, VmImage, gather
+from reconciler.planning.snapshots.gathering import Gathered, VmImage, VmSnapshot, gather
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.snapshots import SnapshotPool
 from reconciler.resources import keys
@@ -59,9 +59,7 @@ class SnapshotImages:
 
     async def of(self, vm: str) -> tuple[Kept, ...]:
         """Those that the VM writes to, as it runs, or as it would start. Raises DiskError."""
-        spec = self._spec(vm)
-        read_only = {disk.name for disk in spec.disks if disk.read_only}
-        found = [each for each in await images_of(self._context, vm, spec) if each.disk not in read_only]
+        found = [each for each in await images_of(self._context, vm, self._spec(vm)) if each.written]
         pools, kept = self._context.pools.all(), []
         for each in found:
             backend = pools.get(each.pool)
@@ -70,6 +68,16 @@ class SnapshotImages:
             image = VmImage(disk=each.disk, pool=each.pool, image=each.image)
             kept.append(Kept(image, _require_snapshots(each.pool, backend), files=backend.network is None))
         return tuple(kept)
+
+    def without_idle(self, vm: str, snapshot: VmSnapshot) -> VmSnapshot:
+        """Images of domainXML that the guest does not write to are not missed: earlier releases took those
+        along."""
+        if not snapshot.missing:
+            return snapshot
+        spec = self._spec(vm)
+        idle = {target for target, _, written in own_network_disks(spec) if not written}
+        idle -= {disk.name for disk in spec.disks} - {disk.name for disk in snapshot.disks}
+        return replace(snapshot, missing=tuple(disk for disk in snapshot.missing if disk not in idle))
 
     def _spec(self, vm: str) -> VirtualMachineSpec:
         views, claim = self._context.views, self._context.views.claim(vm)

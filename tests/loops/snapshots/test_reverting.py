@@ -12,7 +12,7 @@ from reconciler.loops.snapshots.desk import SnapshotDesk
 from reconciler.loops.store.whereabouts import Whereabouts
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, NotFound, PoolUnavailable
-from reconciler.resources.images import RbdName
+from reconciler.resources.images import Blank, RbdName
 from reconciler.resources.inventories import Inventory, Stray
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
@@ -157,3 +157,32 @@ async def test_a_disk_that_came_later_stays_and_one_that_went_is_asked_for(world
         await world.node.snapshots.roll_back("web", "both")
     with pytest.raises(NotFound):
         await world.node.snapshots.roll_back("web", "none")
+
+
+def with_own(target: str, more: str = "") -> str:
+    disk = f"<source protocol='rbd' name='vms/other'/><target dev='{target}'/>{more}"
+    return f"<domain><devices><disk type='network'>{disk}</disk></devices></domain>"
+
+
+IDLE = [with_own("sda", "<readonly/>"), with_own("sda", "<serial>root</serial>")]
+
+
+@pytest.mark.parametrize("earlier", [False, True], ids=["", "of an earlier release"])
+@pytest.mark.parametrize("xml", IDLE, ids=["read-only", "under a disk of the spec"])
+async def test_an_image_of_domainxml_that_the_guest_does_not_write_to_is_left_alone(
+    world: OneNode, xml: str, earlier: bool
+) -> None:
+    async def described(text: str) -> None:
+        await world.node.apply("web", {**SMALL, "disks": [ROOT], "domainXML": text})
+        await world.node.until(lambda: world.node.views.vm("web").domain_xml == text)
+
+    await world.rbd.create("other", Blank(size=1 << 20), format=None, operation="o", progress=lambda _: None)
+    await world.run(ROOT)
+    await world.stop()
+    write(world, "old")
+    await described(with_own("sda") if earlier else xml)
+    assert [disk.name for disk in (await world.take("s")).disks] == (["root", "sda"] if earlier else ["root"])
+    await described(xml)
+    write(world, "new")
+    await world.node.snapshots.roll_back("web", "s")
+    assert (content(world, "web.root"), content(world, "other")) == ("old", "new")
