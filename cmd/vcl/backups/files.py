@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vcl.api.session import UsageError, complain
-from vcl.backups.targets import guarded, id_of
+from vcl.backups.targets import data_disks, guarded, id_of
 from vcl.printing.progress import Progress
 
 if TYPE_CHECKING:
@@ -88,6 +88,7 @@ def _show(
 def _one_disk(found: Backup, disk: str) -> str:
     """The one that is meant. Raises UsageError."""
     names = [str(each["name"]) for each in found.head["disks"]]
-    if not disk and len(names) > 1:
+    meant = [disk] if disk else names if len(names) == 1 else data_disks(found.head)
+    if len(meant) != 1:
         raise UsageError(f"the backup has the disks {', '.join(names)}", cure="name one with --disk")
-    return disk or names[0]
+    return meant[0]

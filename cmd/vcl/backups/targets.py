@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import json
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -87,3 +88,16 @@ def _newest(place: MountedTarget, id: str) -> str:
 
 def id_of(found: Backup) -> str:
     return found.file.removeprefix("backups/").removesuffix(".vcl")
+
+
+def data_disks(head: Mapping[str, Any]) -> list[str]:
+    """The names of a backup's disks, without UEFI variables, and without CDs of a domainXML, which backups of
+    earlier releases have."""
+    from reconciler.domainxml.read import describe_xml
+    from reconciler.planning.disks.preparing import NVRAM
+
+    spec = json.loads(head["manifest"])["spec"]
+    own = describe_xml(spec.get("domainXML") or "<domain/>").disks
+    others = {NVRAM, *(disk.target for disk in own if disk.read_only)}
+    others -= {disk["name"] for disk in spec.get("disks", ())}
+    return [disk["name"] for disk in head["disks"] if disk["name"] not in others]

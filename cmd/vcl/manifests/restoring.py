@@ -4,66 +4,113 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from datetime import UTC, datetime
 from typing import Any
-from urllib.parse import quote
 
+from reconciler.domainxml.names import disk_alias
 from reconciler.planning.manifests.patching import merged
-from reconciler.resources.errors import ConflictError, VclError
+from reconciler.resources.errors import ConflictError
 from reconciler.resources.kinds import Kind, info_for
-from vcl.api.client import Client, is_not_found
+from reconciler.resources.places import where
+from vcl.api.client import Client
+from vcl.api.session import warn
+from vcl.backups.targets import data_disks
 from vcl.manifests.applying import print_report, submit
 from vcl.manifests.changing import change
-from vcl.manifests.cloning import cloned
+from vcl.manifests.cloning import cloned, images, new_image, own_disks
 from vcl.manifests.inputs import Input
 from vcl.printing import output
+from vcl.printing.waiting import look
 
 VM = info_for(Kind.VIRTUAL_MACHINE)
+
+Object = dict[str, Any]
 
 
 def to_vm(client: Client, head: Mapping[str, Any], id: str, target: str, name: str) -> int:
     """Of a backup with that `head`. Returns the exit code. Raises VclError."""
-    where = {"id": id, **({"target": target} if target else {})}
-    disks = [str(disk["name"]) for disk in head["disks"]]
-    try:
-        there = client.object(VM, name)
-    except VclError as error:
-        if not is_not_found(error):
-            raise
-        sources = {disk: {"backup": where} for disk in disks}
-        text = output.to_yaml(cloned(json.loads(head["manifest"]), sources, name))
-        report = submit(client, [Input(name=f"{name}.yaml", data=text.encode())], dry_run=False).report
-        if not print_report(report):
-            return 1
-    else:
-        _over(client, there, name, disks, where)
+    source = {"backup": {"id": id, **({"target": target} if target else {})}}
+    if there := look(client, VM, name):
+        _over(client, there, data_disks(head), source)
+    elif not _anew(client, head, name, source):
+        return 1
     print(f"'vcl start {name}' starts it, and restores its disks first")
     return 0
 
 
-def _over(
-    client: Client, there: Mapping[str, Any], name: str, disks: list[str], where: Mapping[str, str]
-) -> None:
+def _anew(client: Client, head: Mapping[str, Any], name: str, source: Object) -> bool:
+    """Whether the VM was made."""
+    first, disks = json.loads(head["manifest"]), data_disks(head)
+    first["metadata"]["uid"] = head["uid"]
+    new = cloned(first, dict.fromkeys(disks, source), name, {})
+    file = Input(name=f"{name}.yaml", data=output.to_yaml(new).encode())
+    if not print_report(submit(client, [file], dry_run=False).report):
+        return False
+    for disk in sorted({*disks} - {each["name"] for each in new["spec"].get("disks", ())}):
+        warn(f"the backup has a disk {disk} too, which its manifest lacks; --disk and --to make a file of it")
+    if name == head["vm"] and (strategy := first["spec"].get("runStrategy", "Always")) != "Manual":
+        warn(f"its runStrategy is Manual, and was {strategy}; 'vcl edit vm {name}' changes that")
+    return True
+
+
+def _over(client: Client, there: Object, disks: list[str], source: Object) -> None:
     """Give a VM that is stopped new disks in place of its own."""
-    if (there.get("status") or {}).get("phase") != "Stopped":
-        raise ConflictError(f"{VM.singular}/{name} runs", cure=f"vcl stop {name} --wait")
-    found = client.get(f"{VM.plural}/{quote(name, safe='')}/disks").get("items") or []
-    now = {str(each["name"]): f"{each['pool']}/{each['image']}" for each in found}
-    if missing := [disk for disk in disks if disk not in now]:
-        raise ConflictError(
-            f"{VM.singular}/{name} has no disk '{missing[0]}'", cure="restore the backup as a new VM instead"
-        )
-    mark = datetime.now(UTC).strftime("%Y%m%d%H%M%S")
+    name = there["metadata"]["name"]
+    if (phase := (there.get("status") or {}).get("phase")) != "Stopped":
+        state = "runs" if phase == "Running" else f"is {phase or 'not Stopped'}"
+        raise ConflictError(f"{VM.singular}/{name} {state}", cure=f"vcl stop {name} --wait")
+    now = images(client, name)
+    _require_disks(there, disks, now)
+    # The manifest may name the image of an earlier restore, which no start has made.
+    named = {disk: where(now[disk]["pool"], now[disk]["image"]) for disk in disks}
+    had = {disk: now[disk].get("recorded") or named[disk] for disk in disks}
+    of_xml = {own.target for own in own_disks(there)}
     new = [
         {
             "name": disk,
-            "image": f"{name}.{disk}-{mark}",
-            "source": {"backup": dict(where)},
-            "replaces": now[disk],
+            **({"pool": now[disk]["pool"]} if disk in of_xml else {}),
+            "image": new_image(name, disk),
+            "source": source,
+            "replaces": had[disk],
         }
         for disk in disks
     ]
-    change(client, VM, name, lambda document: merged(document, {"spec": {"disks": new}}, strategic=True))
-    print(f"{VM.singular}/{name} gets its disks from {where['id']}")
+
+    def restored(document: Mapping[str, Any]) -> Mapping[str, Any]:
+        """A disk has one source: the new one is not merged with the old."""
+        found: Object = merged(document, {"spec": {"disks": new}}, strategic=True)
+        entries = found["spec"]["disks"]
+        found["spec"]["disks"] = [
+            each | {"source": source} if each["name"] in had else each for each in entries
+        ]
+        return found
+
+    change(client, VM, name, restored)
+    print(f"{VM.singular}/{name} gets its disks from {source['backup']['id']}")
     for disk in disks:
-        print(f"the disk {disk} that it had stays as {now[disk]}")
+        if now[disk].get("missing") and had[disk] == named[disk]:
+            print(f"the disk {disk} gives up {had[disk]}")
+        else:
+            print(f"the disk {disk} that it had stays as {had[disk]}")
+    for disk in sorted(_written(there) - {*disks}):
+        warn(f"the disk {disk} is not in that backup, and stays as it is")
+
+
+def _require_disks(vm: Object, disks: list[str], now: Mapping[str, Object]) -> None:
+    """Raises ConflictError unless the guest would have new images for these in place of the old ones."""
+    about = f"{VM.singular}/{vm['metadata']['name']}"
+    if missing := [disk for disk in disks if disk not in now]:
+        raise ConflictError(
+            f"{about} has no disk '{missing[0]}'", cure="restore the backup as a new VM instead"
+        )
+    for own, same in own_disks(vm).items():
+        if same in disks:
+            raise ConflictError(
+                f"{about} would keep the old image of disk '{same}', which its domainXML has as {own.target}",
+                cure=f"write <alias name='{disk_alias(same)}'/> into that <disk>",
+            )
+
+
+def _written(vm: Object) -> set[str]:
+    """The names of the disks that it writes to."""
+    named = {disk["name"] for disk in vm["spec"].get("disks", ()) if not disk.get("readOnly")}
+    return named | {same or own.target for own, same in own_disks(vm).items()}

@@ -94,10 +94,13 @@ def create(
       vcl backup create web db
       vcl backup create web --target nas --full
     """
+    from vcl.manifests.cloning import warn_of_unkept
+
     well = True
     for name in vm_names(vms, "backup"):
         try:
             client, path, _ = kept_at(connect(ctx), name, "backups")
+            warn_of_unkept(client.object(VM, name))
             wanted = {"target": target, "full": full}
             made = finish(client, path, client.post(path, wanted, at_least=PATIENCE))
             sizes = f"{human_bytes(made['read'])} read, {human_bytes(made['stored'])} stored"
@@ -217,8 +220,9 @@ def restore(
 ) -> int:
     """Restore a backup: as a VM, or a disk of it into a file of this host.
 
-    A new VM gets the manifest that is in the backup. One that is there gets new disks in place of those that
-    it has, which stay in their pool: its manifest says so. Either is yours to start.
+    A new VM gets the manifest that is in the backup, and under another name new MAC addresses. One that is
+    there gets new disks in place of those that it has, which stay in their pool: its manifest says so. Either
+    is yours to start.
 
     The directory has a program that restores without vcl: 'vcl-restore' in there.
 

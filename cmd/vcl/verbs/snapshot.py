@@ -10,7 +10,7 @@ import typer
 
 from reconciler.planning.telling.ages import age
 from reconciler.planning.telling.lines import clean, render
-from reconciler.resources.errors import NotFound, VclError
+from reconciler.resources.errors import ConflictError, NotFound, VclError
 from reconciler.resources.kinds import Kind, info_for
 from reconciler.resources.quantity import format_bytes
 from vcl.api.client import Client
@@ -67,7 +67,10 @@ def create(
       vcl snapshot create web
       vcl snapshot create web before-upgrade
     """
+    from vcl.manifests.cloning import warn_of_unkept
+
     client, path, _ = _at(connect(ctx), vm)
+    warn_of_unkept(client.object(VM, _vm(vm)))
     wanted = {"name": name, "timeoutSeconds": parse_duration(timeout)}
     found = finish(client, path, client.post(path, wanted, at_least=PATIENCE))
     print(f"snapshot {_vm(vm)}/{found['name']} taken: {found['level']}")
@@ -190,7 +193,7 @@ def clone(
 ) -> int:
     """Make a new VM with the disks of a snapshot.
 
-    Its manifest is that of the VM now, without MAC addresses; it does not start by itself, since two VMs
+    Its manifest is that of the VM now, with new MAC addresses; it does not start by itself, since two VMs
     with one address disturb each other. The first one may run on.
 
     \b
@@ -199,17 +202,22 @@ def clone(
       vcl snapshot clone web before-upgrade web-test -o yaml > web-test.yaml
     """
     from vcl.manifests.applying import print_report, submit
-    from vcl.manifests.cloning import cloned
+    from vcl.manifests.cloning import cloned, images
     from vcl.manifests.inputs import Input
+    from vcl.printing.waiting import look
 
     chosen = output.parse_format(output_format, ("yaml",))
     first = connect(ctx)
-    found = _find(_at(first, vm)[2], vm, name)
+    found, new = _find(_at(first, vm)[2], vm, name), checked_name(new)
     sources = {str(disk["name"]): _source(disk, name) for disk in found["disks"]}
-    text = output.to_yaml(cloned(first.object(VM, _vm(vm)), sources, checked_name(new)))
+    text = output.to_yaml(cloned(first.object(VM, _vm(vm)), sources, new, images(first, _vm(vm))))
     if chosen.name == "yaml":
         print(text, end="")
         return 0
+    if look(first, VM, new):
+        raise ConflictError(
+            f"{VM.singular}/{new} is there already", cure="name a new one, or delete it first"
+        )
     if not print_report(submit(first, [Input(name=f"{new}.yaml", data=text.encode())], dry_run=False).report):
         return 1
     print(f"'vcl start {new}' starts it")

@@ -280,7 +280,7 @@ def test_the_disks_of_a_vm_go_back_to_a_snapshot_and_become_another_vms(
     assert manifest["spec"]["interfaces"] == [{"name": "lan"}]
     assert "'vcl start test' starts it" in vcl("snapshot", "clone", "shop", "first", "test")
     vcl("start", "test", "--wait")
-    assert (daemon / "state/images/test.root.qcow2").exists()
+    assert len(list(daemon.glob("state/images/test.root-*.qcow2"))) == 1
     assert vcl("snapshot", "delete", "shop", "first") == "snapshot shop/first deleted\n"
     assert "has no snapshot 'first'" in vcl("snapshot", "delete", "shop", "first", code=1)
     vcl("delete", "vm", "shop", "test", "--purge", "--yes")
@@ -339,7 +339,7 @@ def test_a_vm_comes_back_from_a_backup_as_itself_as_another_and_as_a_file(
     vcl("start", "shop", "other", "--wait", "--timeout=60s")
     (restored,) = images.glob("shop.root-*")
     assert filled(restored, 1)
-    assert filled(images / "other.root.qcow2", 1)
+    assert filled(next(images.glob("other.root-*")), 1)
     assert filled(images / "shop.root.qcow2", 2)
     assert "shop runs" in vcl("backup", "restore", id, "--vm", "shop", code=1)
     vcl("delete", "vm", "shop", "other", "--purge", "--yes")

@@ -29,6 +29,7 @@ from reconciler.resources.errors import (
 from reconciler.resources.fencing import canonical
 from reconciler.resources.images import Holder
 from reconciler.resources.kinds import Kind
+from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import EventType
 
 log = logging.getLogger(__name__)
@@ -39,7 +40,8 @@ SWEEP_SECONDS = 15.0
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldDisk:
     """A disk of a VM and who holds it. `missing`: the image does not exist yet; `network`: its holders are
-    clients of a storage; `problem`: why nothing is known."""
+    clients of a storage; `problem`: why nothing is known; `recorded`: POOL/IMAGE of the last image that the
+    disk has had, which is another one until a start has made that of the manifest."""
 
     name: str
     pool: str
@@ -49,6 +51,7 @@ class HeldDisk:
     missing: bool = False
     problem: str = ""
     holders: tuple[DiskHolder, ...] = ()
+    recorded: str = ""
 
 
 class DiskLocks:
@@ -60,7 +63,10 @@ class DiskLocks:
 
     async def show(self, vm: str) -> tuple[HeldDisk, ...]:
         """All disks of a VM with who holds them now. Raises NotFound."""
-        return tuple([await self._look(image) for image in await self._images(vm)])
+        found = [await self._look(image) for image in await self._images(vm)]
+        record = self._context.views.spec_record(Kind.VIRTUAL_MACHINE, vm)
+        places = (self._context.views.places(vm, record.metadata.uid) if record else None) or {}
+        return tuple(replace(disk, recorded=_last_made(disk, places.get(disk.name))) for disk in found)
 
     async def unlock(self, vm: str, disk: str, clients: Collection[str]) -> tuple[DiskHolder, ...]:
         """Shut `clients` out, who must be all that hold the image, and break their locks; who it was.
@@ -140,6 +146,14 @@ class DiskLocks:
         message = f"a person had {told} shut out of {held.image} for years, and its locks broken"
         self._context.event(EventType.WARNING, Kind.VIRTUAL_MACHINE, vm, "DiskUnlocked", message)
         return now
+
+
+def _last_made(disk: HeldDisk, place: DiskPlace | None) -> str:
+    """An image may be finished before its record says so."""
+    for each in place.with_earlier if place is not None else ():
+        if each.identity or (disk.identity and (each.pool, each.image) == (disk.pool, disk.image)):
+            return each.where
+    return ""
 
 
 def _require_same(held: HeldDisk, clients: Collection[str]) -> None:
