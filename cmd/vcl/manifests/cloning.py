@@ -10,6 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from reconciler.domainxml.adopting.readable import readable
+from reconciler.domainxml.building.seed import INSTANCE, meta_data
 from reconciler.domainxml.cloning import disks_by_target, leave_out, rename_memory_files, renew_macs
 from reconciler.domainxml.elements import drop, ensure
 from reconciler.domainxml.names import disk_alias
@@ -63,14 +64,17 @@ def cloned(
     vm: Mapping[str, Any], sources: Mapping[str, Object], name: str, places: Mapping[str, Object]
 ) -> Object:
     """`vm`: an object of the API; by disk, `sources`: what it is made of, and `places`: where the first VM
-    has it, as far as that is known. It does not start by itself. Under its own name it is the same VM again,
-    and keeps its addresses."""
+    has it, as far as that is known. It does not start by itself. Under its own name it is the same VM again:
+    it keeps its addresses, and cloud-init does not set it up once more."""
     first, spec = vm["metadata"]["name"], {**vm["spec"], "runStrategy": "Manual"}
     own = ({"name": each.target} for each, same in own_disks(vm).items() if not same)
     disks = [*spec.get("disks", ()), *(disk for disk in own if disk["name"] in sources)]
     spec["disks"] = [
         _disk(disk, sources.get(disk["name"]), places.get(disk["name"], {}), first, name) for disk in disks
     ]
+    if name == first and "cloudInit" in spec:
+        said = meta_data(spec["cloudInit"].get("metaData", ""), {INSTANCE: vm["metadata"]["uid"]})
+        spec["cloudInit"] = _with(spec["cloudInit"], metaData=said)
     macs: Mapping[str, str] = {}
     if "domainXML" in spec:
         spec["domainXML"], macs = _xml(vm, sources, name)

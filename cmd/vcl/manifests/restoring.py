@@ -8,7 +8,7 @@ from typing import Any
 
 from reconciler.domainxml.names import disk_alias
 from reconciler.planning.manifests.patching import merged
-from reconciler.resources.errors import ConflictError
+from reconciler.resources.errors import ConflictError, NotFound
 from reconciler.resources.kinds import Kind, info_for
 from reconciler.resources.places import where
 from vcl.api.client import Client
@@ -26,13 +26,21 @@ VM = info_for(Kind.VIRTUAL_MACHINE)
 Object = dict[str, Any]
 
 
-def to_vm(client: Client, head: Mapping[str, Any], id: str, target: str, name: str) -> int:
-    """Of a backup with that `head`. Returns the exit code. Raises VclError."""
+def to_vm(client: Client, head: Mapping[str, Any], id: str, target: str, name: str, *, only: str = "") -> int:
+    """Of a backup with that `head`. `only`: the one disk that a VM which is there gets. Returns the exit
+    code. Raises VclError."""
+    disks = data_disks(head)
+    if only and only not in disks:
+        raise NotFound(f"{id} has no disk '{only}' for a VM", cure=f"it has {', '.join(disks)}")
     source = {"backup": {"id": id, **({"target": target} if target else {})}}
     if there := look(client, VM, name):
-        _over(client, there, data_disks(head), source)
+        _over(client, there, [only] if only else disks, source)
+        for disk in sorted(_written(there) - {*disks}):
+            warn(f"the disk {disk} is not in that backup, and stays as it is")
     elif not _anew(client, head, name, source):
         return 1
+    elif only and disks != [only]:
+        warn(f"a new VM gets all disks of the backup: {', '.join(disks)}")
     print(f"'vcl start {name}' starts it, and restores its disks first")
     return 0
 
@@ -91,8 +99,6 @@ def _over(client: Client, there: Object, disks: list[str], source: Object) -> No
             print(f"the disk {disk} gives up {had[disk]}")
         else:
             print(f"the disk {disk} that it had stays as {had[disk]}")
-    for disk in sorted(_written(there) - {*disks}):
-        warn(f"the disk {disk} is not in that backup, and stays as it is")
 
 
 def _require_disks(vm: Object, disks: list[str], now: Mapping[str, Object]) -> None:

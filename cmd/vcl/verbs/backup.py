@@ -240,7 +240,7 @@ def restore(
 
         if directory:
             raise UsageError("a VM is restored from a BackupTarget", cure="use --target instead of --dir")
-        return to_vm(connect(ctx), found.head, id_of(found), target, checked_name(vm))
+        return to_vm(connect(ctx), found.head, id_of(found), target, checked_name(vm), only=disk)
     into_file(found, place, Path(to), disk)
     return 0
 

@@ -14,6 +14,7 @@ from reconciler.resources.domains import StartRequest
 
 SEED_LABEL = "cidata"
 """The volume label that the adapter gives the image made of these files."""
+INSTANCE = "instance-id"
 
 
 def seed_files(request: StartRequest) -> Mapping[str, str]:
@@ -22,18 +23,19 @@ def seed_files(request: StartRequest) -> Mapping[str, str]:
     cloud = request.spec.cloud_init
     if cloud is None:
         return {}
-    files = {"meta-data": _meta_data(request, cloud.meta_data or ""), "user-data": cloud.user_data}
+    known = {INSTANCE: request.uid, "local-hostname": request.name}
+    files = {"meta-data": meta_data(cloud.meta_data or "", known), "user-data": cloud.user_data}
     if cloud.network_config is not None:
         files["network-config"] = cloud.network_config
     return files
 
 
-def _meta_data(request: StartRequest, own: str) -> str:
-    """The user's text, with the instance id and host name added where it has none. JSON is left as it is."""
+def meta_data(own: str, known: Mapping[str, str]) -> str:
+    """The user's text, with these keys added where it lacks them. JSON is left as it is."""
     if own.lstrip().startswith("{"):
         return own
     lines = []
-    for key, value in (("instance-id", request.uid), ("local-hostname", request.name)):
+    for key, value in known.items():
         if not re.search(rf"^{key}\s*:", own, re.MULTILINE):
             lines.append(f"{key}: {value}\n")
     return "".join(lines) + own

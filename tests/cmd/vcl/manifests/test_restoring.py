@@ -48,8 +48,8 @@ class Site:
     def back_up(self):
         return self.vcl("backup", "create", self.vm).split()[2].rstrip(":")
 
-    def restore(self, id, **how):
-        return self.vcl("backup", "restore", id, "--vm", self.vm, notes=True, **how)
+    def restore(self, id, *flags, **how):
+        return self.vcl("backup", "restore", id, "--vm", self.vm, *flags, notes=True, **how)
 
     def get(self, vm):
         return json.loads(self.vcl("get", "vm", vm, "-o", "json"))
@@ -85,11 +85,29 @@ def test_a_vm_that_was_made_of_a_template_is_restored(site, tmp_path):
     assert filled(site.started(site.vm), 1)
 
 
+def test_one_disk_is_restored_and_the_other_keeps_todays_data(site):
+    id = site.kept(ROOT, {"name": "data", "size": "1Mi"})
+    fill(site.image(site.vm, 1), 7)
+    assert "it has root, data" in site.restore(id, "--disk", "rot", code=1)
+    site.restore(id, "--disk", "root")
+    assert filled(site.started(site.vm), 1)
+    assert filled(site.image(site.vm, 1), 7)
+
+
 def test_a_person_thinks_again_before_the_start(site):
     older = site.kept(ROOT)
     site.restore(site.back_up())
     assert f"stays as default/{site.vm}.root\n" in site.restore(older)
     assert filled(site.started(site.vm), 1)
+
+
+def test_or_after_it(site, vcl):
+    site.restore(site.kept(ROOT))
+    site.started(site.vm)
+    (disk,) = site.get(site.vm)["spec"]["disks"]
+    site.define({**disk, "image": f"{site.vm}.root"})
+    assert filled(site.started(site.vm), 2)
+    assert vcl("snapshot", "list", site.vm, "-o", "name") == f"{site.vm}/s\n"
 
 
 def test_another_backup_is_tried_when_one_fails(site, vcl, tmp_path):
@@ -115,12 +133,13 @@ def test_an_image_that_was_restored_is_lost_too(site, vcl):
 
 @pytest.mark.parametrize("how", [(), ("--purge", "--yes")], ids=["its image stays", "purged"])
 def test_a_deleted_vm_comes_back_as_the_backup_has_it_with_its_addresses(site, vcl, how):
-    id = site.kept(ROOT, interfaces=[{"name": "lan"}])
-    mac = stable_mac(site.get(site.vm)["metadata"]["uid"], "lan")
+    id = site.kept(ROOT, interfaces=[{"name": "lan"}], cloudInit={})
+    uid = site.get(site.vm)["metadata"]["uid"]
     vcl("delete", "vm", site.vm, *how)
     told = site.restore(id)
     assert filled(site.started(site.vm), 1)
-    assert site.get(site.vm)["spec"]["interfaces"] == [{"name": "lan", "mac": mac}]
+    assert site.get(site.vm)["spec"]["interfaces"] == [{"name": "lan", "mac": stable_mac(uid, "lan")}]
+    assert site.get(site.vm)["spec"]["cloudInit"] == {"metaData": f"instance-id: {uid}\n"}
     assert "its runStrategy is Manual, and was Always" in told
 
 
