@@ -8,7 +8,7 @@ a disk that may be writable counts as writable.
 from __future__ import annotations
 
 import xml.etree.ElementTree as ET
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from reconciler.domainxml import metadata
@@ -17,7 +17,7 @@ from reconciler.domainxml.essentials import agent_target
 from reconciler.domainxml.hostdevs import host_addresses
 from reconciler.domainxml.metadata import Ownership
 from reconciler.domainxml.names import DISK_ALIAS, NIC_ALIAS, disk_serial, named_by
-from reconciler.domainxml.parse import parse
+from reconciler.domainxml.parse import DomainXmlInvalid, parse
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,10 +45,6 @@ class DiskFacts:
     read_only: bool = False
     shareable: bool = False
     writable: tuple[str, ...] = ()
-
-    def answers_to(self, name: str) -> bool:
-        """Whether the spec's disk of that name goes over this one, whichever image it is."""
-        return name in (self.name, self.target, self.serial) or self.serial == disk_serial(name)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,6 +124,15 @@ def describe_xml(xml_text: str) -> DomainFacts:
     return describe(parse(xml_text).root)
 
 
+def describe_own(xml_text: str | None) -> DomainFacts:
+    """Of a spec's domainXML. One that cannot be read has nothing: no guest starts with it, and that is told
+    then."""
+    try:
+        return describe_xml(xml_text) if xml_text else DomainFacts()
+    except DomainXmlInvalid:
+        return DomainFacts()
+
+
 def describe(root: ET.Element) -> DomainFacts:
     """Like `describe_xml`, from a tree."""
     devices, os = child(root, "devices"), child(root, "os")
@@ -162,6 +167,21 @@ def describe(root: ET.Element) -> DomainFacts:
         addresses=host_addresses(root),
         ownership=metadata.find(root),
     )
+
+
+def covered(disks: Sequence[DiskFacts], names: Iterable[str]) -> dict[DiskFacts, str]:
+    """Those that the spec's disks of these names go over, whichever images they are: each takes one, as in
+    building/disks.py."""
+    found: dict[DiskFacts, str] = {}
+    for name in names:
+        ranks = {
+            disk: (disk.name == name, disk.target == name, disk.serial in (name, disk_serial(name)))
+            for disk in disks
+            if disk not in found
+        }
+        if answering := [disk for disk, rank in ranks.items() if any(rank)]:
+            found[max(answering, key=ranks.__getitem__)] = name
+    return found
 
 
 def _processor(cpu: ET.Element) -> str | None:

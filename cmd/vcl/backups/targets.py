@@ -93,11 +93,11 @@ def id_of(found: Backup) -> str:
 def data_disks(head: Mapping[str, Any]) -> list[str]:
     """The names of a backup's disks, without UEFI variables, and without CDs of a domainXML, which backups of
     earlier releases have."""
-    from reconciler.domainxml.read import describe_xml
+    from reconciler.domainxml.read import describe_own
     from reconciler.planning.disks.preparing import NVRAM
 
     spec = json.loads(head["manifest"])["spec"]
-    own = describe_xml(spec.get("domainXML") or "<domain/>").disks
+    own = describe_own(spec.get("domainXML")).disks
     others = {NVRAM, *(disk.target for disk in own if disk.read_only)}
     others -= {disk["name"] for disk in spec.get("disks", ())}
     return [disk["name"] for disk in head["disks"] if disk["name"] not in others]

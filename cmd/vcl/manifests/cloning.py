@@ -15,7 +15,7 @@ from reconciler.domainxml.cloning import disks_by_target, leave_out, rename_memo
 from reconciler.domainxml.elements import drop, ensure
 from reconciler.domainxml.names import disk_alias
 from reconciler.domainxml.parse import parse
-from reconciler.domainxml.read import DiskFacts, describe_xml
+from reconciler.domainxml.read import DiskFacts, covered, describe_own
 from reconciler.resources.macs import stable_mac
 from vcl.api.client import Client
 from vcl.api.session import warn
@@ -38,16 +38,17 @@ def new_image(vm: str, disk: str) -> str:
 def own_disks(vm: Mapping[str, Any]) -> dict[DiskFacts, str]:
     """What a VM's domainXML has it write to, but for what a disk of its spec goes over by name; each with the
     disk of the spec that is the same image, if any: that link is lost with a new image."""
-    facts = describe_xml(vm["spec"].get("domainXML") or "<domain/>").disks
+    facts = describe_own(vm["spec"].get("domainXML")).disks
     disks = vm["spec"].get("disks") or []
+    under = covered(facts, (disk["name"] for disk in disks))
     files = {
         disk.get("image", f"{vm['metadata']['name']}.{disk['name']}") + suffix: disk["name"]
         for disk in disks
         for suffix in ("", ".qcow2", ".raw")
-        if not any(each.answers_to(disk["name"]) for each in facts)
+        if disk["name"] not in under.values()
     }
-    own = (each for each in facts if not any(each.answers_to(disk["name"]) for disk in disks))
-    return {each: files.get(posixpath.basename(each.source), "") for each in own if each.writable}
+    own = (each for each in facts if each.writable and each not in under)
+    return {each: files.get(posixpath.basename(each.source), "") for each in own}
 
 
 def warn_of_unkept(vm: Mapping[str, Any]) -> None:
@@ -76,7 +77,7 @@ def cloned(
         said = meta_data(spec["cloudInit"].get("metaData", ""), {INSTANCE: vm["metadata"]["uid"]})
         spec["cloudInit"] = _with(spec["cloudInit"], metaData=said)
     macs: Mapping[str, str] = {}
-    if "domainXML" in spec:
+    if spec.get("domainXML"):
         spec["domainXML"], macs = _xml(vm, sources, name)
     spec["interfaces"] = [
         _with(nic, mac=_mac(vm, nic) if name == first else macs.get(nic.get("mac", "").lower()))
@@ -109,7 +110,7 @@ def _disk(disk: Object, source: Object | None, place: Object, first: str, name: 
 
 def _mac(vm: Mapping[str, Any], nic: Object) -> str:
     """The address that it had, written down or not."""
-    facts = describe_xml(vm["spec"].get("domainXML") or "<domain/>").interfaces
+    facts = describe_own(vm["spec"].get("domainXML")).interfaces
     written = nic.get("mac") or next((each.mac for each in facts if each.name == nic["name"]), "")
     return written or stable_mac(vm["metadata"]["uid"], nic["name"])
 

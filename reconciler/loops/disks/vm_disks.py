@@ -5,8 +5,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from reconciler.domainxml.parse import DomainXmlInvalid
-from reconciler.domainxml.read import describe_xml
+from reconciler.domainxml.read import covered, describe_own, describe_xml
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import NVRAM, nvram_disk, pool_of
 from reconciler.ports.disks import DiskBackend
@@ -68,14 +67,11 @@ def written_by_xml(vm: VirtualMachineSpec) -> tuple[str, ...]:
 def own_network_disks(vm: VirtualMachineSpec) -> tuple[tuple[str, str, bool], ...]:
     """Those of its domainXML: target, path, and whether the guest writes to it. It does not to a CD, nor to
     one that a disk of the spec goes over."""
-    if vm.domain_xml is None:
-        return ()
-    try:
-        facts = describe_xml(vm.domain_xml)
-    except DomainXmlInvalid:
-        return ()  # `ManifestValid` says so; nothing of it runs
-    idle = [own for own in facts.disks if own.read_only or any(own.answers_to(it.name) for it in vm.disks)]
-    disks = [(own.target or own.alias, own.source, own not in idle) for own in facts.disks]
+    facts = describe_own(vm.domain_xml)
+    under = covered(facts.disks, (disk.name for disk in vm.disks))
+    disks = [
+        (own.target or own.alias, own.source, not (own.read_only or own in under)) for own in facts.disks
+    ]
     disks += [(NVRAM, facts.nvram, True)] if facts.nvram else []
     return tuple(disk for disk in disks if RbdName.parse(disk[1]) is not None)
 

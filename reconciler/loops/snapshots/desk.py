@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from reconciler.loops.guests.steps.turns import Turns
 from reconciler.loops.host.context import NodeContext
-from reconciler.loops.snapshots.images import SnapshotImages
+from reconciler.loops.snapshots.images import SnapshotImages, without_idle
 from reconciler.loops.snapshots.reverting import Reverting
 from reconciler.loops.snapshots.taking import PATIENCE, Taking, Wanted
 from reconciler.loops.snapshots.works import Work, Works
@@ -71,10 +71,10 @@ class SnapshotDesk:
         """A VM's snapshots, the oldest first, and what is done about them. Raises NotFound, DiskError."""
         if elsewhere := self.elsewhere(vm):
             return Shown(elsewhere=elsewhere)
-        images = await self._images.of(vm)
+        spec, images = self._images.spec(vm), await self._images.of(vm)
         found = await self._images.gathered(images)
         return Shown(
-            items=tuple(self._images.without_idle(vm, each) for each in found.whole),
+            items=tuple(without_idle(spec, each) for each in found.whole),
             reverting=await self._images.reverting(images),
             work=self._works.of(vm),
         )

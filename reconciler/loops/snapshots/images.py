@@ -59,7 +59,7 @@ class SnapshotImages:
 
     async def of(self, vm: str) -> tuple[Kept, ...]:
         """Those that the VM writes to, as it runs, or as it would start. Raises DiskError."""
-        found = [each for each in await images_of(self._context, vm, self._spec(vm)) if each.written]
+        found = [each for each in await images_of(self._context, vm, self.spec(vm)) if each.written]
         pools, kept = self._context.pools.all(), []
         for each in found:
             backend = pools.get(each.pool)
@@ -69,17 +69,8 @@ class SnapshotImages:
             kept.append(Kept(image, _require_snapshots(each.pool, backend), files=backend.network is None))
         return tuple(kept)
 
-    def without_idle(self, vm: str, snapshot: VmSnapshot) -> VmSnapshot:
-        """Images of domainXML that the guest does not write to are not missed: earlier releases took those
-        along."""
-        if not snapshot.missing:
-            return snapshot
-        spec = self._spec(vm)
-        idle = {target for target, _, written in own_network_disks(spec) if not written}
-        idle -= {disk.name for disk in spec.disks} - {disk.name for disk in snapshot.disks}
-        return replace(snapshot, missing=tuple(disk for disk in snapshot.missing if disk not in idle))
-
-    def _spec(self, vm: str) -> VirtualMachineSpec:
+    def spec(self, vm: str) -> VirtualMachineSpec:
+        """As it runs, or as it would start. Raises InvalidInput."""
         views, claim = self._context.views, self._context.views.claim(vm)
         started = views.started_with(vm, claim.uid) if claim is not None and claim.node else None
         spec = started or views.vm(vm)
@@ -121,6 +112,16 @@ class SnapshotImages:
         )
         notes = {note: said for each in found for note in _notes(each) if (said := _read(note)) is not None}
         return gather([(kept.image, each) for kept, each in zip(images, found, strict=True)], notes)
+
+
+def without_idle(spec: VirtualMachineSpec, snapshot: VmSnapshot) -> VmSnapshot:
+    """Images of domainXML that the guest does not write to are not missed: earlier releases took those
+    along."""
+    if not snapshot.missing:
+        return snapshot
+    idle = {target for target, _, written in own_network_disks(spec) if not written}
+    idle -= {disk.name for disk in spec.disks} - {disk.name for disk in snapshot.disks}
+    return replace(snapshot, missing=tuple(disk for disk in snapshot.missing if disk not in idle))
 
 
 def _require_snapshots(pool: str, backend: DiskBackend) -> SnapshotPool:

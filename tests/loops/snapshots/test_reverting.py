@@ -186,3 +186,10 @@ async def test_an_image_of_domainxml_that_the_guest_does_not_write_to_is_left_al
     write(world, "new")
     await world.node.snapshots.roll_back("web", "s")
     assert (content(world, "web.root"), content(world, "other")) == ("old", "new")
+
+
+async def test_of_two_disks_of_domainxml_that_answer_to_one_name_the_other_is_kept(world: OneNode) -> None:
+    await world.rbd.create("other", Blank(size=1 << 20), format=None, operation="o", progress=lambda _: None)
+    meant = "<disk><target dev='vda'/><alias name='ua-disk-root'/></disk></devices>"
+    await world.run(ROOT, domainXML=with_own("sda", "<serial>root</serial>").replace("</devices>", meant))
+    assert [disk.name for disk in (await world.take("s")).disks] == ["root", "sda"]
