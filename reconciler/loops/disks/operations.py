@@ -79,6 +79,12 @@ class ImageOperations:
         now = next((found for key in held if key in lost and (found := views.record(key, DiskClaim))), None)
         if now is not None:
             raise _claimed(now)
+        if keys.fence(context.node) in lost:
+            raise ConflictError("this node may not do it now: it is fenced", cure="ask another node")
+        if keys.POWER_INTENT in lost:
+            raise ConflictError(
+                "this node may not do it now: the cluster is shut down", cure="vcl cluster start"
+            )
         raise ConflictError(
             f"this node may not do it now ({', '.join(lost)} has changed)", cure="ask again, or another node"
         )

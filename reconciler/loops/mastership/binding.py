@@ -40,7 +40,7 @@ from reconciler.planning.placement.master import (
     guests_of,
 )
 from reconciler.planning.placement.placing import NamedConstraint, NodeView
-from reconciler.planning.power.drains import drain_status
+from reconciler.planning.power.drains import drain_status, with_unplanned
 from reconciler.planning.power.node_intents import BY_MANIFEST, InForce, asks_nothing, kept
 from reconciler.planning.power.start_turns import in_turn, progress
 from reconciler.resources import keys
@@ -195,7 +195,7 @@ class Master:
         for start in range(0, len(plan.not_placed), _BATCH):
             await self._tell(plan.not_placed[start : start + _BATCH])
         await self._tell_stays(plan.stays)
-        await self._evict(plan, [node.name for node in nodes])
+        await self._evict(plan, [node.name for node in nodes], held)
         await self._rebalance(nodes, constraints)
         return plan
 
@@ -255,8 +255,8 @@ class Master:
             log.info("the start of the cluster has ended: %s", words)
             self._context.event(EventType.NORMAL, Kind.CLUSTER, "cluster", "Started", words)
 
-    async def _evict(self, plan: MasterPlan, nodes: list[str]) -> None:
-        """Begin the moves, and record how far each drain is."""
+    async def _evict(self, plan: MasterPlan, nodes: list[str], unplanned: Mapping[str, str]) -> None:
+        """Begin the moves, and record how far each drain is. `unplanned`: why VMs are not in the plan."""
         evictions = self._without_resting(plan.evictions)
         restarts = [move for move in evictions.moves if move.way is Way.RESTART]
         await self._bind(tuple(Bind(vm=m.vm, node=m.target, reason=m.reason) for m in restarts))
@@ -272,7 +272,8 @@ class Master:
                 continue
             guests = guests_of(list(self._records.values())) if guests is None else guests
             absent = away(views, self._context.absent, name)
-            after = drain_status(name, before, asked, guests, evictions, now, absent)
+            waits = with_unplanned(evictions, name, unplanned)
+            after = drain_status(name, before, asked, guests, waits, now, absent)
             if after is not None and after != before and await self._write({}, {key: dump(after)}):
                 self._tell_drain(name, asked, before, after)
 

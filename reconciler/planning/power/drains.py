@@ -5,10 +5,10 @@ Invariant: the record follows from what is there; a master that takes over goes 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from reconciler.planning.placement.eviction import NEXT, Evictions, Guest
+from reconciler.planning.placement.eviction import NEXT, Evictions, Guest, Held
 from reconciler.planning.power.node_intents import InForce
 from reconciler.resources.status import DrainWait, NodeMasterStatus
 
@@ -43,6 +43,15 @@ def drain_status(
         away=away,
         waiting=back,
     )
+
+
+def with_unplanned(evictions: Evictions, node: str, unplanned: Mapping[str, str]) -> Evictions:
+    """VMs that run beside the records are in no plan: their turn does not come, and it may take a person."""
+    more = (
+        Held(vm=vm, node=node, reason=f"{why}; see `vcl describe vm {vm}`")
+        for vm, why in sorted(unplanned.items())
+    )
+    return replace(evictions, held=(*evictions.held, *more))
 
 
 def _going_on(

@@ -147,10 +147,11 @@ async def test_a_daemon_releases_what_its_earlier_run_left(world: World) -> None
     await world.node.until(lambda: world.operations() == ["unlock-2"])
 
 
-async def test_a_node_that_is_being_fenced_shuts_nobody_out(world: World) -> None:
+@pytest.mark.parametrize(("key", "why"), [(keys.fence("r1"), "fenced"), (keys.POWER_INTENT, "shut down")])
+async def test_a_node_that_is_fenced_or_shut_down_shuts_nobody_out(world: World, key: str, why: str) -> None:
     person = await world.shared()
-    await world.node.put(keys.fence("r1"), b"{}")
-    with pytest.raises(ConflictError, match="this node may not do it now"):
+    await world.node.put(key, b"{}")
+    with pytest.raises(ConflictError, match=f"this node may not do it now: .* is {why}"):
         await world.node.locks.unlock("web", "root", [person.address])
     assert not world.ceph.blocked(person.address)
 
