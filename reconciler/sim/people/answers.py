@@ -31,6 +31,7 @@ END = re.compile(r"`virsh (destroy|shutdown) \S+`|until a person ends it")
 EARLIER = re.compile(r"an earlier VM of this name \((?P<uid>\S+)\) still runs on node (?P<node>\S+),")
 IN_ITS_PLACE = re.compile(r"the domain on (?P<node>\S+) belongs to another VM of this name \((?P<uid>\S+)\)")
 ARRIVED = re.compile(r"that has arrived: `virsh destroy (\S+)`")
+CUT_OFF = re.compile(r"has to start anew: `virsh destroy (\S+)`")
 HOLDER = re.compile(r"by VM (\S+) on \S+; stop the other one")
 PATIENT = 10.0
 """Seconds until a question that still stands is answered again."""
@@ -114,6 +115,12 @@ class Answers:
                 for host in cluster.hosts:
                     if (asked[1], Arrival.COMPLETE) in ((it.name, it.arrival) for it in cluster.guests(host)):
                         by_hand.destroy(cluster, asked[1], host)
+
+    def end_what_is_cut_off(self) -> None:
+        """Of whatever VM: a guest that an older store did not know when its host was fenced."""
+        for message in self._all_said():
+            if asked := CUT_OFF.search(message):
+                self.give(asked[1])
 
     def end_what_keeps_a_host_out(self) -> None:
         """As `vcl get nodes` asks, and only a guest with another node's mark: its own it has to end."""

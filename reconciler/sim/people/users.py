@@ -153,6 +153,7 @@ class Users:
         self._answers.end_earlier()
         self._answers.end_namesakes()
         self._answers.end_arrivals()
+        self._answers.end_what_is_cut_off()
         self._answers.end_what_keeps_a_host_out()
         self._answers.see_to_deletions()
         for vm in VMS:

@@ -187,8 +187,8 @@ def ask_to_forget(cluster: SimCluster, on: str, node: str) -> None:
 
 
 def ask_to_unlock(cluster: SimCluster, on: str, vm: str) -> None:
-    """`vcl disk unlock` on a host, of each disk of the VM that somebody holds; nothing when no daemon runs
-    there."""
+    """`vcl disk unlock` on a host, of each disk of the VM that somebody holds, and the `vcl retry` that it
+    advises; nothing when no daemon runs there."""
     loops = cluster.loops(on)
     if loops is None:
         return
@@ -198,6 +198,7 @@ def ask_to_unlock(cluster: SimCluster, on: str, vm: str) -> None:
         for disk in await locks.show(vm):
             if disk.holders:
                 await locks.unlock(vm, disk.name, [holder.client for holder in disk.holders])
+                ask_of_vm(cluster, on, Verb.RETRY, vm)
 
     _call(cluster, on, f"vcl disk unlock {vm}", unlock)
 

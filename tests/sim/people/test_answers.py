@@ -8,15 +8,20 @@ from random import Random
 import pytest
 
 from reconciler.planning.guests.intents import Verb
+from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources import keys
+from reconciler.resources.images import RbdName
 from reconciler.resources.kinds import Kind
+from reconciler.resources.records import load
+from reconciler.resources.status import NodeMasterStatus
 from reconciler.sim.people import by_hand
 from reconciler.sim.people.answers import Answers
-from reconciler.sim.scenarios.expect import running
-from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete
+from reconciler.sim.scenarios.expect import running, stored
+from reconciler.sim.scenarios.leftovers import leftovers
+from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm, ask_to_delete
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import World
-from tests.loops.people import People, default_pool, pool, vm
+from tests.loops.people import People, default_pool, pool, put_back, vm
 from tests.sim.site.site import NODES, Site
 
 pytestmark = pytest.mark.slow
@@ -118,3 +123,47 @@ def test_they_end_an_earlier_vm_for_which_one_of_its_name_waits() -> None:
         assert not site.owner()
         Answers(site.cluster, Random(0), print, choose=True).end_earlier()
         world.run_until(site.owner, 30.0, "the later one starts")
+
+
+def test_a_drain_names_a_guest_that_cannot_be_taken_over_and_they_end_it() -> None:
+    with World(seed=3) as world:
+        site = Site(world, audited=False).started()
+        cluster, backup = site.cluster, world.storage.cluster.backup()
+        cluster.save("r1", "late.yaml", virtual_machine("late", disk="1Gi"))
+        world.run_for(10.0)
+        (home,) = running(cluster, "late")
+        image = site.ceph.images.find(RbdName(pool="vms", image="late.root"))
+        for node in NODES:
+            world.node(node).stop()
+        world.run_for(3.0)
+        for client in site.claim("late").clients:  # as a fence leaves it
+            if not client.startswith("pid:"):
+                site.ceph.images.block(client)
+        image.lock = None
+        put_back(cluster, backup)
+        ask_of_node(cluster, "r1", NodeVerb.DRAIN, home)
+        world.run_for(20.0)
+
+        def drain() -> NodeMasterStatus:
+            return load(NodeMasterStatus, stored(cluster, keys.master_status(Kind.NODE, home)))
+
+        left = list(leftovers(cluster, cluster.loops("r1").views))
+        assert left == [f"vm late is on {home}, which has not taken it over"]
+        (waits,) = drain().waiting
+        assert not waits.going, "`vcl drain` would wait for ever"
+        assert waits.reason.endswith("is taken over there; see `vcl describe vm late`")
+        Answers(cluster, Random(0), print, choose=True).end_what_is_cut_off()
+        world.run_until(lambda: drain().finished and running(cluster, "late"), 60.0, "it runs elsewhere")
+
+
+def test_after_an_unlock_they_do_not_wait_for_the_next_try() -> None:
+    with World(seed=3) as world:
+        site = Site(world, audited=False).started()
+        ask_of_vm(site.cluster, "r1", Verb.STOP, "web")
+        world.run_for(10.0)
+        site.ceph.images.client("10.0.0.2").write(RbdName(pool="vms", image="web.root"), "by hand")
+        ask_of_vm(site.cluster, "r1", Verb.START, "web")
+        world.run_until(lambda: world.log.said("(7 times)"), 200.0, "the pauses are long")
+        world.run_for(1.0)
+        Answers(site.cluster, Random(0), print, choose=True).give("web")
+        world.run_until(lambda: running(site.cluster, "web"), 10.0, "it runs")
