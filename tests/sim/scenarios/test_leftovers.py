@@ -36,7 +36,10 @@ def test_a_host_that_is_fenced_until_it_is_back(site: Site) -> None:
     host = site.owner()
     site.vanish(host)
     assert site.failed_over_from(host)
-    assert [each for each in left(site) if not each.startswith("for ")] == [f"{host} is still fenced"]
+    assert [each for each in left(site) if not each.startswith("for ")] == [
+        f"{host} is still fenced",
+        f"vm web is on {host}, which has not taken it over",
+    ]
     site.awake(host)
     site.world.run_until(lambda: site.master() and not left(site), 60.0, "nothing is left")
 
@@ -50,7 +53,8 @@ def test_nodes_that_do_not_hear_each_other(site: Site) -> None:
 def test_a_migration_that_is_open(site: Site) -> None:
     ask_to_migrate(site.cluster, "r1", "web")
     site.world.run_for(0.5)
-    of_claim, of_record = left(site)
+    of_target, of_claim, of_record = left(site)
+    assert of_target.endswith("which has not taken it over")
     assert of_claim == "vm web is still being migrated, or given a disk"
     assert of_record.startswith("the migration of vm web has not ended")
 
