@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from reconciler.domainxml.building.build import GuestPaths, HostProfile, build
+from reconciler.domainxml.building.seed import meta_data
 from reconciler.domainxml.metadata import ownership
 from reconciler.domainxml.read import describe_xml
 from reconciler.resources.domains import AttachedDisk, Definition, StartRequest
@@ -365,6 +366,16 @@ class TestCloudInit:
         definition = define(cloud_init=cloud)
         assert definition.seed["meta-data"] == f"instance-id: {definition.uid}\n{cloud.meta_data}"
         assert definition.seed["network-config"] == "version: 2\n"
+
+    @pytest.mark.parametrize(
+        "own", ["---\nlocal-hostname: www\n", "  a: b\n", '# mine\n{"a": "b"}', "[", "www"]
+    )
+    def test_meta_data_is_not_spoilt_by_what_is_put_before_it(self, define, own):
+        assert define(cloud_init=CloudInit(meta_data=own)).seed["meta-data"] == own
+
+    @pytest.mark.parametrize("name", ["101", "no", "1.10"])
+    def test_a_host_name_is_text(self, name):
+        assert meta_data("", {"local-hostname": name}) == f"local-hostname: '{name}'\n"
 
     def test_json_meta_data_is_left_alone(self, define: Define) -> None:
         assert (

@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from reconciler.domainxml.adopting.readable import readable
-from reconciler.domainxml.building.seed import INSTANCE, meta_data
+from reconciler.domainxml.building.seed import INSTANCE, for_another_guest, meta_data
 from reconciler.domainxml.cloning import disks_by_target, leave_out, rename_memory_files, renew_macs
 from reconciler.domainxml.elements import drop, ensure
 from reconciler.domainxml.names import disk_alias
@@ -73,9 +73,10 @@ def cloned(
     spec["disks"] = [
         _disk(disk, sources.get(disk["name"]), places.get(disk["name"], {}), first, name) for disk in disks
     ]
-    if name == first and "cloudInit" in spec:
-        said = meta_data(spec["cloudInit"].get("metaData", ""), {INSTANCE: vm["metadata"]["uid"]})
-        spec["cloudInit"] = _with(spec["cloudInit"], metaData=said)
+    if "cloudInit" in spec:
+        had = spec["cloudInit"].get("metaData", "")
+        said = meta_data(had, {INSTANCE: vm["metadata"]["uid"]}) if name == first else for_another_guest(had)
+        spec["cloudInit"] = _with(spec["cloudInit"], metaData=said or None)
     macs: Mapping[str, str] = {}
     if spec.get("domainXML"):
         spec["domainXML"], macs = _xml(vm, sources, name)

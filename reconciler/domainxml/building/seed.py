@@ -7,8 +7,9 @@ Source: cloud-init's documentation of the NoCloud data source (files on a volume
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
+
+import yaml
 
 from reconciler.resources.domains import StartRequest
 
@@ -31,11 +32,27 @@ def seed_files(request: StartRequest) -> Mapping[str, str]:
 
 
 def meta_data(own: str, known: Mapping[str, str]) -> str:
-    """The user's text, with these keys added where it lacks them. JSON is left as it is."""
-    if own.lstrip().startswith("{"):
-        return own
-    lines = []
-    for key, value in known.items():
-        if not re.search(rf"^{key}\s*:", own, re.MULTILINE):
-            lines.append(f"{key}: {value}\n")
-    return "".join(lines) + own
+    """The user's text, after those of these keys that it lacks. One that nothing can stand before (JSON, a
+    leading `---`) is left as it is: its guests have cloud-init's own id, and another sets them up anew."""
+    has = _read(own)
+    text = _written({key: value for key, value in known.items() if key not in has}) + own
+    return text if _read(text).keys() == {*known, *has} else own
+
+
+def for_another_guest(own: str) -> str:
+    """The user's text without an instance id, and such that it gets one."""
+    has = _read(own)
+    return _written({key: value for key, value in has.items() if key != INSTANCE}) if has else own
+
+
+def _read(text: str) -> dict[str, object]:
+    """As cloud-init does: what is no mapping says nothing."""
+    try:
+        found = yaml.safe_load(text)
+    except (yaml.YAMLError, ValueError):
+        return {}
+    return found if isinstance(found, dict) else {}
+
+
+def _written(said: dict[str, object]) -> str:
+    return yaml.safe_dump(said, sort_keys=False, allow_unicode=True) if said else ""

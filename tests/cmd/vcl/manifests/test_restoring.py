@@ -143,6 +143,16 @@ def test_a_deleted_vm_comes_back_as_the_backup_has_it_with_its_addresses(site, v
     assert "its runStrategy is Manual, and was Always" in told
 
 
+@pytest.mark.parametrize(
+    ("had", "gets"),
+    [("instance-id: i-1\n", {}), ('{"instance-id": "i-1", "zone": "a"}', {"metaData": "zone: a\n"})],
+)
+def test_a_clone_is_a_new_guest_to_cloud_init(site, vcl, had, gets):
+    site.kept(ROOT, cloudInit={"metaData": had})
+    vcl("snapshot", "clone", site.vm, "s", f"{site.vm}-b")
+    assert site.get(f"{site.vm}-b")["spec"]["cloudInit"] == gets
+
+
 def test_a_second_clone_by_one_name_has_nothing_of_the_first(site, vcl):
     site.kept(ROOT)
     vcl("snapshot", "clone", site.vm, "s", "trial")
