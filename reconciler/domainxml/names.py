@@ -46,6 +46,12 @@ def named_by(alias: str | None, prefix: str) -> str:
     return unquote(alias.removeprefix(prefix).replace("_", "%"))
 
 
+def answers_to(name: str, *, alias: str | None, target: str | None, serial: str) -> int:
+    """How well a disk of a domain answers to a name of the spec: more is better, 0 not at all."""
+    ways = {3: alias == disk_alias(name), 2: target == name, 1: serial in (name, disk_serial(name))}
+    return max(rank * does for rank, does in ways.items())
+
+
 def _escape(name: str) -> str:
     """Within libvirt's [a-zA-Z0-9_-]: anything else as _XX for each byte."""
     quoted = quote(name, safe="").replace("_", "%5F").replace(".", "%2E").replace("~", "%7E")

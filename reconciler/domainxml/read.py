@@ -16,7 +16,7 @@ from reconciler.domainxml.elements import child, children, in_bytes, number, tex
 from reconciler.domainxml.essentials import agent_target
 from reconciler.domainxml.hostdevs import host_addresses
 from reconciler.domainxml.metadata import Ownership
-from reconciler.domainxml.names import DISK_ALIAS, NIC_ALIAS, disk_serial, named_by
+from reconciler.domainxml.names import DISK_ALIAS, NIC_ALIAS, answers_to, named_by
 from reconciler.domainxml.parse import DomainXmlInvalid, parse
 
 
@@ -170,17 +170,16 @@ def describe(root: ET.Element) -> DomainFacts:
 
 
 def covered(disks: Sequence[DiskFacts], names: Iterable[str]) -> dict[DiskFacts, str]:
-    """Those that the spec's disks of these names go over, whichever images they are: each takes one, as in
-    building/disks.py."""
+    """Those that the spec's disks of these names go over, whichever images they are: each takes one."""
     found: dict[DiskFacts, str] = {}
     for name in names:
         ranks = {
-            disk: (disk.name == name, disk.target == name, disk.serial in (name, disk_serial(name)))
+            disk: answers_to(name, alias=disk.alias, target=disk.target, serial=disk.serial)
             for disk in disks
             if disk not in found
         }
-        if answering := [disk for disk, rank in ranks.items() if any(rank)]:
-            found[max(answering, key=ranks.__getitem__)] = name
+        if any(ranks.values()):
+            found[max(ranks, key=ranks.__getitem__)] = name
     return found
 
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from reconciler.domainxml.building.sources import place_of, put_local, put_rbd
 from reconciler.domainxml.draft import Draft
 from reconciler.domainxml.elements import add, child, children, drop, ensure, put, text_of
-from reconciler.domainxml.names import disk_alias, disk_serial, next_target, target_index
+from reconciler.domainxml.names import answers_to, disk_alias, disk_serial, next_target, target_index
 from reconciler.resources.domains import AttachedDisk
 from reconciler.resources.images import RbdAccess
 from reconciler.resources.virtualmachine import Disk, DiskBus, DiskCache, DiskFormat
@@ -112,25 +112,18 @@ def _orders_itself(draft: Draft) -> bool:
 
 def _find(draft: Draft, wanted: _Wanted, used: set[ET.Element]) -> ET.Element | None:
     """The user's own disk that is meant: the best match, the first of equals."""
-    disks = [disk for disk in children(draft.devices, "disk") if disk not in used]
-    ranked = [(_match(disk, wanted), i) for i, disk in enumerate(disks)]
-    rank, index = min(ranked, default=(_NO_MATCH, 0))
-    return disks[index] if rank < _NO_MATCH else None
-
-
-_NO_MATCH = 4
+    ranks = {disk: _match(disk, wanted) for disk in children(draft.devices, "disk") if disk not in used}
+    return max(ranks, key=ranks.__getitem__) if any(ranks.values()) else None
 
 
 def _match(disk: ET.Element, wanted: _Wanted) -> int:
-    """How well a disk answers to a name: alias, then target, then serial, then the very same file."""
-    serial = text_of(child(disk, "serial"))
-    if _attribute(disk, "alias", "name") == wanted.alias:
-        return 0
-    if wanted.name and _attribute(disk, "target", "dev") == wanted.name:
-        return 1
-    if serial and serial in (wanted.name, wanted.serial):
-        return 2
-    return 3 if place_of(disk) == posixpath.normpath(wanted.path) else _NO_MATCH
+    """More is better: by its name, else as the very same file; 0: not at all."""
+    alias, target = _attribute(disk, "alias", "name"), _attribute(disk, "target", "dev")
+    if wanted.name:
+        named = answers_to(wanted.name, alias=alias, target=target, serial=text_of(child(disk, "serial")))
+    else:
+        named = alias == wanted.alias
+    return 1 + named if named else place_of(disk) == posixpath.normpath(wanted.path)
 
 
 def _attribute(disk: ET.Element, tag: str, name: str) -> str | None:
