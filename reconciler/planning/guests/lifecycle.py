@@ -150,6 +150,8 @@ def _stray(view: VmView, domain: Observed) -> Decision:
     if view.bound_here and domain.uid == view.wanted.uid and not view.here.fenced:
         if view.now < view.memory.retry_at:
             return wait(None, "", view.memory.retry_at)
+        if view.memory.failed is Step.ADOPT:
+            return Decision(step=Step.ADOPT, phase=None)  # its status keeps saying what is in the way
         return Decision(step=Step.ADOPT, phase=Phase.RUNNING, message="found running without a claim")
     return wait(
         Phase.UNKNOWN if view.wanted.uid else None,

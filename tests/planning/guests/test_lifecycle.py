@@ -129,6 +129,11 @@ def test_what_runs_on_another_node_is_neither_started_here_nor_taken_over() -> N
     assert (unheard.step, unheard.phase) == (Step.WAIT, Phase.UNKNOWN)
 
 
+def test_a_guest_that_could_not_be_taken_over_is_not_called_running_at_each_try():
+    again = decide(view(observed=domain(), memory=Memory(failed=Step.ADOPT)))
+    assert (again.step, again.phase, again.message) == (Step.ADOPT, None, "")
+
+
 def test_a_running_copy_without_any_record_is_adopted_or_left_alone_never_ended() -> None:
     assert decide(view(observed=domain())).step is Step.ADOPT
     assert decide(view(observed=domain(), binding=None)).step is Step.WAIT
