@@ -26,7 +26,7 @@ from reconciler.sim.guests.guests import Life
 from reconciler.sim.people.archivists import Archivists
 from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
-from reconciler.sim.people.disks import IMAGE_FILE, DiskPeople
+from reconciler.sim.people.disks import IMAGE_FILE, THEIR_VMS, DiskPeople
 from reconciler.sim.people.keepers import Keepers
 from reconciler.sim.people.operators import Operators
 from reconciler.sim.people.stewards import Stewards
@@ -171,6 +171,8 @@ class _Run:
         self._users = Users(
             self._cluster, self._invariants.files, plan.seed, disks=plan.disks, watchful=plan.guests
         )
+        self._disk_people = DiskPeople(self._cluster, self._invariants.files, plan.seed)
+        self._to_run: tuple[str, ...] = VMS
         self._technicians = Technicians(self._cluster, plan.seed)
         self._caretakers = Caretakers(self._cluster, plan.seed)
         self._operators = Operators(self._cluster, plan.seed)
@@ -195,7 +197,7 @@ class _Run:
         else:
             self._users.begin(agenda, plan.pace)
         if plan.disks:
-            DiskPeople(self._cluster, self._invariants.files, plan.seed).begin(agenda, plan.pace)
+            self._disk_people.begin(agenda, plan.pace)
         if plan.drains:
             self._caretakers.begin(agenda, plan.pace)
         if plan.moves:
@@ -260,6 +262,10 @@ class _Run:
             self._wait(limit, self._not_running)
             dies.power_on()
             self._wait(limit, self._trouble)
+        if plan.disks:
+            self._disk_people.put_in_order()
+            self._to_run += THEIR_VMS
+            self._wait(limit, self._trouble)
         if lost := self._invariants.files.lost():
             raise InvariantBroken(f"{'; '.join(lost)} ({world.reproducer})")
         return well_after
@@ -306,18 +312,19 @@ class _Run:
             if each.metadata.deletion_timestamp and not each.kept_until:
                 said = views.record(keys.node_status(Kind.VIRTUAL_MACHINE, vm), VmNodeStatus)
                 return f"vm {vm} is still being deleted: {said.message if said is not None else ''}"
-        for vm in VMS:
+        for vm in self._to_run:
             hosts, binding = running(self._cluster, vm), views.binding(vm)
             record = views.spec_record(Kind.VIRTUAL_MACHINE, vm)
             if record is None or record.metadata.deletion_timestamp:
                 if hosts:
                     return f"vm {vm} was deleted, and runs on {' and '.join(hosts)}"
                 continue
-            if binding is None or hosts != [binding.node]:
-                where = binding.node if binding is not None else "no node"
-                return f"vm {vm} is bound to {where} and runs on {' and '.join(hosts) or 'none'}"
             value = stored(self._cluster, keys.node_status(Kind.VIRTUAL_MACHINE, vm))
             status = load(VmNodeStatus, value) if value is not None else None
+            if binding is None or hosts != [binding.node]:
+                where = binding.node if binding is not None else "no node"
+                why = f": {status.message}" if status is not None and status.message else ""
+                return f"vm {vm} is bound to {where} and runs on {' and '.join(hosts) or 'none'}{why}"
             if status is None or status.phase is not Phase.RUNNING or status.node != binding.node:
                 return f"vm {vm} runs on {binding.node}, and its status is {status}"
         return next(leftovers(self._cluster, views), "")

@@ -3,14 +3,18 @@ a VM that is renamed, or deleted with its disks, two that name one image, a file
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from random import Random
 
+from reconciler.resources import keys
 from reconciler.resources.images import RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.virtualmachine import DiskFormat
 from reconciler.sim.ceph import SimImage
+from reconciler.sim.people import by_hand
+from reconciler.sim.people.answers import Answers
 from reconciler.sim.people.users import OTHER_NAME, OTHER_POOL, TEMPLATE, VMS
+from reconciler.sim.scenarios.expect import stored, wanted
 from reconciler.sim.scenarios.invariants import Ancestry
 from reconciler.sim.scenarios.verbs import ask_to_delete
 from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, document, virtual_machine
@@ -33,19 +37,19 @@ HEIRS = ("k", "l")
 """VMs that name the same image."""
 PAIR = ("m", "n")
 """VMs in one file, which is called as the first."""
+THEIR_VMS = (BASE, *CLONES, *RENAMED, *HEIRS, *PAIR)
 
 
 class DiskPeople:
-    """With a pool under two names, another pool, a shared directory, and templates in both.
-
-    VMs on the directory need not run in the end: after a fence by Ceph they wait for a person's word.
-    """
+    """With a pool under two names, another pool, a shared directory, and templates in both."""
 
     def __init__(self, cluster: SimCluster, files: Ancestry, seed: int) -> None:
         self._cluster = cluster
         self._files = files
         self._random = Random(f"{seed}/disks")
         self._serial = 0
+        self._said: dict[str, Mapping[str, str]] = {}
+        self._answers = Answers(cluster, self._random, self._say_disk, choose=True)
 
     def begin(self, agenda: Agenda, pace: float) -> None:
         """Furnish the site, and act now and then."""
@@ -64,6 +68,30 @@ class DiskPeople:
             self._copy_half,
         )
         agenda.now_and_then(self._random, 2 * pace, lambda: self._act(self._random.choice(acts)))
+
+    def put_in_order(self) -> None:
+        """They take back what cannot be, and from then on do what vcl asks of them."""
+        first = min(self._cluster.hosts)
+        self._stop_template(first)
+        self._image(first)
+        if all(wanted(self._cluster, vm) for vm in HEIRS):
+            self._save(first, _path(self._random.choice(HEIRS)), None)
+        self._answer()
+
+    def _answer(self) -> None:
+        for vm in THEIR_VMS:
+            self._answers.give(vm)
+            unknown = stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm)) is None
+            if unknown and self._cluster.world.storage.times_put_back:  # else vcl has to end it
+                by_hand.destroy(self._cluster, vm)
+        self._cluster.world.schedule.call_later(2.0, self._answer)
+
+    def _say_disk(self, vm: str, disk: Mapping[str, str]) -> None:
+        first, self._said[vm] = min(self._cluster.hosts), disk
+        if vm in PAIR:
+            self._save(first, _path(PAIR[0]), self._pair())
+        else:
+            self._save(first, _path(RENAMED[0] if vm in RENAMED else vm), self._small(vm, **disk))
 
     def _furnish(self) -> None:
         cluster, first = self._cluster, min(self._cluster.hosts)
@@ -155,7 +183,8 @@ class DiskPeople:
         self._cluster.world.schedule.call_later(wait, lambda: self._save(node, _path(PAIR[0]), self._pair()))
 
     def _pair(self) -> bytes:
-        return b"---\n".join(self._small(vm, deletionPolicy="Delete") for vm in PAIR)
+        texts = (self._small(vm, deletionPolicy="Delete", **self._said.get(vm, {})) for vm in PAIR)
+        return b"---\n".join(texts)
 
 
 def _path(vm: str) -> str:
