@@ -3,8 +3,9 @@ store that does not answer.
 
 Invariants: while the hold has a reason the agent changes nothing; guests are resumed by the agent only, after
 it has read their claims afresh; only domains of this cluster and node are paused, and only those are ended
-whose claim, as last read, names this node as the owner or as a host of a live migration (SAFETY rule 9). Only
-`Rejoin` says that nothing is left, while `Hold.ending`, and unsaid before the agent may start anything.
+whose claim, as last read, names this node as the owner or as a host of a live migration (SAFETY rule 9).
+On the blocklist any claim of that VM will do: a fresh read cannot be had, and would end it whomever it named.
+Only `Rejoin` says that nothing is left, while `Hold.ending`, and unsaid before the agent may start anything.
 """
 
 from __future__ import annotations
@@ -213,7 +214,9 @@ class Isolation:
 
     async def _destroy(self, lifecycle: ResourceController, domain: Observed) -> None:
         claim = self._context.views.claim(domain.name)
-        if claim is None or claim.uid != domain.uid or not _holds(claim, self._context.node):
+        if claim is None or claim.uid != domain.uid:
+            return
+        if not _holds(claim, self._context.node) and not self._context.shut_out():
             return
         await lifecycle.destroy(domain.name, uid=domain.uid, timeout=CALL_SECONDS)
         self._event(domain, "Destroyed", self._context.hold.reason)

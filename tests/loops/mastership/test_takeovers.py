@@ -241,6 +241,22 @@ def test_a_fenced_node_names_the_guest_without_a_record_that_keeps_it_out(world:
     world.run_until(lambda: not view_of(lab.cluster.loops("r1")).nodes[2].reason, 10.0, "all is well")
 
 
+def test_a_fenced_host_ends_a_guest_though_it_never_heard_that_its_claim_was_written(world):
+    lab = Lab(world, *NODES, where="ceph")
+    lab.save("web", vm("web", "ceph"))
+    lab.until_recorded("web")
+    target = min({"r2", "r3"} - lab.copies("web").keys())
+    by_hand.migrate(lab.cluster, "web", target)
+    world.run_until(lambda: load(Claim, lab.record(keys.claim("web"))).node == target)
+    world.storage.cut(target)
+    world.network.isolate(target)
+    world.run_until(lambda: lab.cluster.site.bars(target), 30.0, "it is fenced")
+    assert not lab.cluster.loops(target).views.claim("web").node
+    world.faults.heal()
+    world.run_until(lambda: not lab.cluster.site.bars(target), 30.0, "it is let in")
+    assert target not in lab.copies("web")
+
+
 def test_a_daemon_that_starts_on_a_fenced_host_names_the_guest_that_came_by_hand(world: World) -> None:
     lab = Lab(world, *NODES, where="ceph")
     for name in ("db", "web"):
