@@ -11,6 +11,8 @@ from typing import Any
 
 import pytest
 
+from tests.lab.test_tpms import TPMS, certificate
+
 pytestmark = [pytest.mark.ceph, pytest.mark.libvirt, pytest.mark.slow]
 
 moving = sys.modules["vcl_lab_migrating"]
@@ -27,14 +29,6 @@ BY_HAND = (
     "<domain type='qemu'><name>{name}</name><uuid>{uuid}</uuid><memory>16384</memory>"
     "<os><type>hvm</type></os></domain>"
 )
-
-
-def tpm(proof: Any, node: str) -> bytes:
-    """The certificate in the only TPM that has run on the node: no other one has it."""
-    kept = proof.nodes[node].host.files / "var/lib/libvirt/swtpm"
-    (content,) = [path.read_bytes() for path in kept.glob("*/tpm2/*.permall")]
-    begin = content.index(b"swtpm-localca")
-    return bytes(content[begin : begin + 400])
 
 
 def test_the_hosts_are_set_up_for_it_as_the_manual_says(proof: Any) -> None:
@@ -58,7 +52,9 @@ def test_a_guest_counts_on_elsewhere_and_comes_back(proof: Any) -> None:
     there, before = moving.ticks(proof, target, "moved"), moving.ticks(proof, source, "moved")
     assert there[0] <= before[-1] + 1, "no tick is lost"
     assert [*before, *there] == sorted({*before, *there}), "and none is told twice"
-    assert tpm(proof, target) == tpm(proof, source), "its TPM came along"
+    uid = proof.nodes[target].virsh("domuuid", "moved").strip()
+    had, has = (certificate(proof.nodes[node].host.files / TPMS / uid) for node in (source, target))
+    assert has == had, "its TPM came along"
     proof.steady("moved")
     with proof.lab.audit.handing_over("moved.data"):
         back = proof.nodes["r1"].vcl("migrate", "moved", "--to", source, "--wait", check=False)

@@ -1,6 +1,8 @@
 """What the TPMs of guests remember: libvirt has a directory for each domain, and swtpm a file in it.
 
-Invariant: a file is complete under its name. Locks, and what swtpm keeps for a migration, are left out.
+Invariant: a file is complete under its name. Locks, and what swtpm keeps for a migration, are left out. What
+is replaced stays as UID.replaced, until the next: it is the newer one when the store was put back, or when
+the host went down before vcld had copied it.
 """
 
 from __future__ import annotations
@@ -40,6 +42,10 @@ class TpmFiles:
                 (aside / name).parent.mkdir(mode=0o711, parents=True, exist_ok=True)
                 with open(os.open(aside / name, os.O_CREAT | os.O_WRONLY, 0o600), "wb") as file:
                     file.write(content)
+            if files and self.read(uid) not in ({}, files):
+                replaced = self.root / f"{uid}.replaced"
+                shutil.rmtree(replaced, ignore_errors=True)
+                place.rename(replaced)
             shutil.rmtree(place, ignore_errors=True)
             if files:
                 aside.rename(place)
