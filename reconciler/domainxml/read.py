@@ -84,7 +84,7 @@ class DomainFacts:
     `writable`: disks, NVRAM and file-backed memory that the guest may write, sorted, with repetitions
     when one image is attached twice. `host_devices`: devices of the host that pin the guest to it;
     `addresses`: of its PCI and USB devices, as a PciDevice has them.
-    `processor`: as in `Observed`.
+    `processor`, `tpm`: as in `Observed`.
     """
 
     name: str = ""
@@ -108,6 +108,7 @@ class DomainFacts:
     console_log: str = ""
     vnc: VncFacts | None = None
     agent: str | None = None
+    tpm: bool = False
     host_devices: int = 0
     addresses: tuple[str, ...] = ()
     ownership: Ownership | None = None
@@ -163,6 +164,7 @@ def describe(root: ET.Element) -> DomainFacts:
         console_log=_console_log(devices),
         vnc=_vnc(devices),
         agent=_agent(root),
+        tpm=any(_get(child(tpm, "backend"), "type") == "emulator" for tpm in children(devices, "tpm")),
         host_devices=sum(1 for _ in children(devices, "hostdev")),
         addresses=host_addresses(root),
         ownership=metadata.find(root),

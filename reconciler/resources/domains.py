@@ -123,6 +123,7 @@ class Observed:
     `incarnation` changes with every start; `clients` are what may write to its images.
     `memory` in bytes; `agent_connected` is None when the domain has no agent channel. `processor`: the CPU
     that the guest sees, in the controller's words; empty when it is the host's, None when that is not known.
+    `tpm`: whether it has an emulated one; None when the controller does not tell.
     """
 
     name: str
@@ -140,6 +141,7 @@ class Observed:
     processor: str | None = None
     virtualization: str = ""
     agent_connected: bool | None = None
+    tpm: bool | None = None
     autostart: bool = False
     persistent: bool = False
 

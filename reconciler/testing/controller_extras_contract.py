@@ -159,7 +159,7 @@ class ControllerExtrasContract(ControllerHooks):
         plain = self.request()
         request = replace(plain, spec=replace(plain.spec, tpm=True))
         assert await controller.tpm(request.uid, timeout=self.patience) == {}
-        await domains.start(request)
+        assert (await domains.start(request)).tpm is not False
         await domains.end_all()
         first = await controller.tpm(request.uid, timeout=self.patience)
         await controller.put_tpm(request.uid, {}, timeout=self.patience)  # as it is on another host

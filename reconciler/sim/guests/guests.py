@@ -91,6 +91,7 @@ class Guest:
     the hypervisor keeps a definition of it. `disks`: the path of each, `sizes` those that were grown while it
     ran; `nics`: what each is connected to; `devices`: the addresses of those of the host. `max_vcpus`,
     `max_memory`: what it can get while it runs. `tries`: how many migrations of it have begun to copy.
+    `tpm`: what that remembers, which a migration takes along.
     """
 
     name: str
@@ -108,6 +109,7 @@ class Guest:
     sizes: Mapping[str, int] = field(default_factory=dict)
     nics: Mapping[str, str] = field(default_factory=dict)
     devices: tuple[str, ...] = ()
+    tpm: Mapping[str, str] = field(default_factory=dict)
     agent: bool = True
     number: int = 0
     incarnation: str = ""
@@ -145,6 +147,7 @@ class Guest:
             machine=self.machine,
             processor=self.processor,
             virtualization="dummy",
+            tpm=bool(self.tpm),
             agent_connected=connected if self.agent else None,
         )
 

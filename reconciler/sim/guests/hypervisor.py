@@ -150,11 +150,14 @@ class DummyHypervisor:
         """What has happened to guests on the shelf by itself: migrations."""
         for guest in self._shelf.news() if isinstance(self._shelf, MemoryShelf) else ():
             self._keep(guest, "Migration")
+            if not guest.tpm.items() <= _as_text(self.tpms.get(guest.uid, {})).items():
+                self.tpms[guest.uid] = {name: text.encode("latin-1") for name, text in guest.tpm.items()}
 
-    def boot_tpm(self, uid: str, now: float) -> None:
+    def boot_tpm(self, uid: str, now: float) -> dict[str, str]:
         """One that is new remembers when it was made; each remembers how often its guest has started."""
         before = self.tpms.get(uid, {"made": str(now).encode(), "starts": b"0"})
         self.tpms[uid] = {**before, "starts": str(int(before["starts"]) + 1).encode()}
+        return _as_text(self.tpms[uid])
 
     def next_number(self, name: str) -> int:
         """The number of that guest, for its address: the same at every start."""
@@ -212,3 +215,7 @@ class DummyHypervisor:
         guest = Guest(name=name, uid=uid, made_by_vcl=False, number=self.next_number(name))
         guest = replace(guest, writable=writable, devices=devices, defined=True)
         self.put(replace(guest, pause=PauseReason.NONE, incarnation=f"{name}#foreign"), "Alive")
+
+
+def _as_text(files: Mapping[str, bytes]) -> dict[str, str]:
+    return {name: data.decode("latin-1") for name, data in files.items()}

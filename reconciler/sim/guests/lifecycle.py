@@ -99,7 +99,7 @@ class DummyLifecycle:
         number = self._hypervisor.next_number(name)
         fields = json.loads(definition.document)
         if fields.pop("tpm", False):
-            self._hypervisor.boot_tpm(definition.uid, now)
+            fields["tpm"] = self._hypervisor.boot_tpm(definition.uid, now)
         guest = Guest(name=name, uid=definition.uid, number=number, incarnation=f"{name}@{now!r}", **fields)
         guest = replace(guest, writable=definition.writable, devices=definition.devices)
         if faults.start_delay <= 0:

@@ -17,8 +17,7 @@ from reconciler.loops.host.context import NodeContext
 from reconciler.ports.controller import TpmKeeper
 from reconciler.resources import keys
 from reconciler.resources.errors import ControllerUnavailable, StoreError
-from reconciler.resources.records import Claim, ClaimPhase, TpmRecord, dump
-from reconciler.resources.virtualmachine import VirtualMachineSpec
+from reconciler.resources.records import Claim, ClaimPhase, Pin, TpmRecord, dump
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +43,7 @@ class Tpms:
 
     def runs(self, job: Job) -> None:
         """From here on its TPM may change."""
-        if _has_one(job.vm):
+        if self._has_one(job):
             self._running.add(job.name)
 
     async def give(self, job: Job) -> None:
@@ -60,7 +59,7 @@ class Tpms:
         """The record to write when the guest has ended, if it has changed."""
         self._running.discard(job.name)
         claim = job.view.claim
-        if claim is None or not _has_one(job.vm) or not self._ran(claim):
+        if claim is None or not self._has_one(job) or not self._ran(claim):
             return {}
         try:
             return await self.changed(claim.uid, claim.controller)
@@ -99,7 +98,13 @@ class Tpms:
         found: object = self._context.controllers.get(controller)
         return found if isinstance(found, TpmKeeper) else None
 
-
-def _has_one(vm: VirtualMachineSpec | None) -> bool:
-    """Perhaps, if it has a definition of its own."""
-    return vm is not None and (vm.tpm or "<tpm" in (vm.domain_xml or ""))
+    def _has_one(self, job: Job) -> bool:
+        """Of its last run here, not of today's manifest: the files beside a guest without one may be old."""
+        last, claim = job.state.last, job.view.claim
+        uid = claim.uid if claim is not None else ""
+        if last is not None and last.uid == uid and last.tpm is not None:
+            return last.tpm
+        pin = self._context.views.record(keys.pin(job.name), Pin)
+        today = job.record.spec if job.record is not None else {}
+        spec = pin.spec if pin is not None and pin.uid == uid and pin.spec else today
+        return bool(spec.get("tpm")) or "<tpm" in spec.get("domainXML", "")

@@ -7,6 +7,8 @@ import pytest
 from reconciler.resources import keys
 from reconciler.resources.records import Claim, ClaimPhase, load
 from reconciler.sim.fencer import SimBlocklist, SimCephFencer
+from reconciler.sim.people import by_hand
+from reconciler.sim.scenarios.verbs import ask_to_migrate
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
@@ -66,3 +68,64 @@ def test_the_copy_on_a_host_where_it_ran_before_is_not_taken_for_the_newest(clus
     run_on("r2")
     run_on("r1")
     assert remembered(cluster, "r1")[1] == b"3"
+
+
+def migrated(cluster, to):
+    ask_to_migrate(cluster, "r1", "desk", to)
+    cluster.world.run_until(lambda: host_of(cluster, "desk") == to)
+
+
+def edited(cluster, **spec):
+    cluster.save("r1", "desk.yaml", vm("desk", **spec).encode())
+    cluster.world.run_for(10.0)
+
+
+def learns(cluster, node):
+    (uid,) = tpms = cluster.hosts[node].tpms
+    tpms[uid] = {**tpms[uid], "key": b"secret"}
+
+
+def knows(cluster):
+    (files,) = cluster.hosts[runs(cluster, "desk")].tpms.values()
+    return files.get("key") == b"secret"
+
+
+@pytest.mark.parametrize("together", [False, True], ids=["while it runs", "with its stop"])
+def test_a_guest_without_one_does_not_bring_back_what_an_earlier_host_has_left(cluster, together):
+    edited(cluster, tpm="true", nodeSelector="{node: r1}")
+    edited(cluster, tpm="true")
+    migrated(cluster, "r2")
+    cluster.world.run_for(5.0)
+    learns(cluster, "r2")
+    edited(cluster, runStrategy="Halted")
+    edited(cluster, nodeSelector="{node: r2}")
+    edited(cluster)
+    migrated(cluster, "r1")
+    if not together:
+        edited(cluster, tpm="true")
+    edited(cluster, tpm="true", runStrategy="Halted")
+    edited(cluster, tpm="true")
+    assert knows(cluster)
+
+
+def test_it_is_copied_while_the_guest_has_it_whatever_its_manifest_says_by_then(cluster):
+    edited(cluster, tpm="true", nodeSelector="{node: r1}")
+    edited(cluster)
+    migrated(cluster, "r2")
+    cluster.world.run_for(5.0)
+    learns(cluster, "r2")
+    edited(cluster, runStrategy="Halted")
+    edited(cluster, tpm="true")
+    assert knows(cluster)
+
+
+def test_a_new_daemon_copies_that_of_a_guest_which_has_ended_meanwhile(cluster):
+    edited(cluster, tpm="true", nodeSelector="{node: r1}")
+    edited(cluster)
+    cluster.world.node("r1").kill()
+    by_hand.destroy(cluster, "desk")
+    learns(cluster, "r1")
+    cluster.world.node("r1").start()
+    edited(cluster, runStrategy="Halted")
+    edited(cluster, tpm="true")
+    assert knows(cluster)

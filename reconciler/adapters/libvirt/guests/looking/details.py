@@ -261,6 +261,7 @@ def observed(name: str, details: Details, flags: Flags) -> Observed:
         processor=facts.processor,
         virtualization=facts.virtualization,
         agent_connected=facts.agent_connected,
+        tpm=facts.tpm,
         autostart=flags.autostart,
         persistent=flags.persistent,
     )
