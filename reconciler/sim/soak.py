@@ -69,6 +69,7 @@ KINDS = {
     "operators": "with --fencing: disks are plugged, guests paused and restarted, all is shut down",
     "rules": "constraints, priorities, ranks and capacities change, and VMs are rebalanced",
     "guests": "with --fencing: guests crash, hang and refuse things, hypervisors and Ceph are slow",
+    "gear": "VMs have TPMs and GPUs, get memory while they run, and start after each other",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
@@ -102,6 +103,7 @@ class Plan:
     operators: bool = False
     rules: bool = False
     guests: bool = False
+    gear: bool = False
     ambushes: bool = False
 
     def __str__(self) -> str:
@@ -169,7 +171,12 @@ class _Run:
         self._cluster = SimCluster(world, names, parse, site=self._site, fencers=_fencers(self._site, people))
         self._invariants = Invariants(self._cluster, rest=True)
         self._users = Users(
-            self._cluster, self._invariants.files, plan.seed, disks=plan.disks, watchful=plan.guests
+            self._cluster,
+            self._invariants.files,
+            plan.seed,
+            disks=plan.disks,
+            watchful=plan.guests,
+            gear=plan.gear,
         )
         self._disk_people = DiskPeople(self._cluster, self._invariants.files, plan.seed)
         self._to_run: tuple[str, ...] = VMS
@@ -183,6 +190,8 @@ class _Run:
 
     def run(self, agenda: Agenda) -> Outcome:
         world, plan = self._world, self._plan
+        for host in self._cluster.hosts.values() if plan.gear else ():
+            host.install_devices(["gpu"] * (1 if plan.nodes > 2 else 2))
         self._cluster.found()
         self._cluster.save(world.names[0], CLUSTER, cluster_text(self._pool))
         world.power_on()

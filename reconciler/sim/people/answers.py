@@ -123,13 +123,17 @@ class Answers:
                 self.give(asked[1])
 
     def end_what_keeps_a_host_out(self) -> None:
-        """As `vcl get nodes` asks, and only a guest with another node's mark: its own it has to end."""
+        """As `vcl get nodes` asks, and only a guest with another node's mark, or of which its node has read
+        no record: the others that has to end."""
         cluster = self._cluster
         for loops in filter(None, map(cluster.loops, sorted(cluster.hosts))):
             for line in view_of(loops).nodes:
                 for name in re.findall(r"virsh destroy ([^\s;`]+)", line.reason):
                     host = cluster.host_of(line.name)
-                    if any(it.name == name and it.node != line.name for it in cluster.guests(host)):
+                    daemon = cluster.loops(host)
+                    known = (daemon.views.claim(name) or Claim()).uid if daemon else None
+                    found = (it for it in cluster.guests(host) if it.name == name)
+                    if any(it.node != line.name or known not in (None, it.uid) for it in found):
                         by_hand.destroy(cluster, name, host)
 
     def _all_said(self) -> list[str]:

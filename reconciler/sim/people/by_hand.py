@@ -25,6 +25,8 @@ def migrate(
     source, guest = found[0]
     if guest.pause is not PauseReason.NONE or cluster.wire.job(cluster.hosts[source].node, name) is not None:
         raise ValueError(f"{name} stands still, or is being migrated")
+    if guest.devices:
+        raise ValueError(f"{name} has a device of its host")
     # Another try to get it there, also one of vcl's, had a process of its own.
     copy = replace(guest, incarnation=f"{guest.incarnation}>{target}@{cluster.world.now:g}")
     held = replace(guest, pause=PauseReason.MIGRATION, tries=guest.tries + 1)

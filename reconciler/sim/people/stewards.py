@@ -126,8 +126,11 @@ class Stewards:
 
     def _take_back(self) -> None:
         """For ever: the store may be away, or an older one be put back."""
-        cluster, on = self._cluster, min(self._cluster.hosts)
-        for record in self._rules() if cluster.loops(on) is not None else ():
+        cluster, site = self._cluster, self._cluster.site
+        on = min(
+            (it for it in cluster.hosts if cluster.loops(it) and not (site and site.bars(it))), default=""
+        )
+        for record in self._rules() if on else ():
             path = record.source.path
             if record.kind == Kind.CLUSTER:
                 self._save(on, path, cluster_text(self._pool, self._note()), "without rules")

@@ -23,14 +23,29 @@ OTHER_NAME = "vms"
 OTHER_POOL = "fast"
 TEMPLATE = "golden"
 """An Image in the Ceph, and its image."""
+GEAR = (
+    ("tpm", "true", "abdf"),
+    ("device", "gpu", "df"),
+    ("maxMemory", "4Gi", "bce"),
+    ("startAfter", "[b]", "cd"),
+    ("startAfter", "[a, d]", "ef"),
+)
+"""Field, value, and the VMs that mostly have it. With a GPU in each host, one of three may fail."""
 
 
 class Users:
     """`disks`: they call disks and pools otherwise now and then; `watchful`: they have guests restarted
-    that hang, and leave some off that power themselves off."""
+    that hang, and leave some off that power themselves off; `gear`: they ask for GEAR."""
 
     def __init__(
-        self, cluster: SimCluster, files: Ancestry, seed: int, *, disks: bool, watchful: bool = False
+        self,
+        cluster: SimCluster,
+        files: Ancestry,
+        seed: int,
+        *,
+        disks: bool,
+        watchful: bool = False,
+        gear: bool = False,
     ) -> None:
         self.saves = 0
         self.acknowledged = 0
@@ -38,6 +53,7 @@ class Users:
         self._files = files
         self._renames = disks
         self._watchful = watchful
+        self._gear = gear
         self._random = Random(f"{seed}/users")
         self._serial = 0
         self._emptied: list[tuple[str, bytes, bytes]] = []
@@ -79,6 +95,8 @@ class Users:
             disk["pool"] = self._random.choice((POOL_NAME, POOL_NAME, OTHER_NAME, OTHER_POOL, ""))
             disk |= {"source": TEMPLATE} if self._random.random() < 0.2 else {}
         more = {"liveness": "{periodSeconds: 2, timeoutSeconds: 1}"} if self._watchful else {}
+        if self._gear:
+            more |= {key: value for key, value, vms in GEAR if vm in vms and self._random.random() < 0.8}
         text = virtual_machine(vm, note=f"number {self._serial}", memory=memory, **more, **disk)
         if self._watchful and vm in VMS[::2]:  # in the line that stewards replace
             return text.replace(b"spec:\n", b"spec:\n  runStrategy: RerunOnFailure\n")

@@ -7,6 +7,7 @@ expect same files within 2       expect file r3 web.yaml        expect vm web Ru
 from __future__ import annotations
 
 import difflib
+from base64 import b64decode
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
@@ -16,7 +17,7 @@ from reconciler.planning.membership.liveness import judge
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Epoch, SchemaRecord, SpecRecord, load
+from reconciler.resources.records import Epoch, SchemaRecord, SpecRecord, TpmRecord, load
 from reconciler.resources.status import MasterStatus, VmNodeStatus
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.scenarios.writing import manifest
@@ -106,6 +107,12 @@ def differing(cluster: SimCluster, names: Words = ()) -> dict[str, list[str]]:
             if not keeps_conflict(path) and files.get(path) != store.get(path):
                 found.setdefault(path, []).append(name)
     return found
+
+
+def remembered(record: bytes | None) -> dict[str, str]:
+    """The store's copy of a TPM, as a guest has it."""
+    files = load(TpmRecord, record).files if record else {}
+    return {name: b64decode(text).decode("latin-1") for name, text in files.items()}
 
 
 def wanted(cluster: SimCluster, vm: str) -> bool:

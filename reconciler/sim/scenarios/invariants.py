@@ -9,6 +9,7 @@
   that was put back, and only in a transaction that keeps the text.
 * A VM that has run gets no new image in place of one that it had, unless its manifest gives that up.
 * A purge takes only images that its VM had made, and that are no disk of another.
+* The store's copy of a TPM is never replaced by an older one, or by another TPM.
 * At most one guest writes to a file, and none to one in the trash, or on which others are built.
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
@@ -32,6 +33,7 @@ from reconciler.resources.texts import read
 from reconciler.resources.transactions import Committed, Txn, TxnResult
 from reconciler.sim.guests.guests import Guest, Life
 from reconciler.sim.scenarios.disk_audit import DiskAudit
+from reconciler.sim.scenarios.expect import remembered
 from reconciler.sim.scenarios.purge_audit import PurgeAudit
 from reconciler.sim.scenarios.rest_audit import RestAudit
 from reconciler.sim.scenarios.writer_audit import WriterAudit, file_trouble
@@ -70,6 +72,7 @@ class Invariants:
         self._sessions: dict[str, int] = {}
         self._claims: dict[str, Claim] = {}
         self._images: dict[str, str] = {}
+        self._tpms: dict[str, dict[str, str]] = {}
         self._shut_out: set[str] = set()
         self._zombies: set[str] = set()
         self._runs: list[tuple[str, Guest]] = []
@@ -104,6 +107,7 @@ class Invariants:
         self._sessions.clear()
         self._claims.clear()
         self._images.clear()
+        self._tpms.clear()
         self._epoch = 0
         for item in store.list("").items:
             if item.key == keys.EPOCH:
@@ -225,6 +229,8 @@ class Invariants:
                 self._follow_claim(put.key, claim)
             elif put.key.startswith(keys.DISKS):
                 self._follow_image(put.key, load(DiskClaim, put.value))
+            elif put.key.startswith(keys.TPMS):
+                self._follow_tpm(put.key, remembered(put.value), ended=len(txn.puts) > 1)
             elif put.key.startswith(keys.MANIFESTS):
                 self.files.stored(keys.manifest_path(put.key), put.value)
 
@@ -235,6 +241,13 @@ class Invariants:
         holder = self._holders.setdefault(epoch.epoch, epoch.holder)
         if holder != epoch.holder:
             self._broken.append(f"{holder} acted with epoch {epoch.epoch}, which {epoch.holder} took")
+
+    def _follow_tpm(self, key: str, now: dict[str, str], *, ended: bool) -> None:
+        if ended and key not in self._tpms:
+            return  # a run that an older store takes for the last one
+        before, self._tpms[key] = self._tpms.get(key, now), now
+        if now["made"] != before["made"] or int(now["starts"]) < int(before["starts"]):
+            self._broken.append(f"{key} goes back from {before} to {now}")
 
     def _follow_session(self, key: str, session: int) -> None:
         before = self._sessions.get(key, 0)

@@ -13,6 +13,7 @@ from reconciler.resources.migrations import ENDED, MigrationRecord
 from reconciler.resources.rebalancing import RebalancePhase, RebalanceRecord
 from reconciler.resources.records import Claim, DiskClaim
 from reconciler.sim.guests.guests import Life
+from reconciler.sim.scenarios.expect import remembered, stored
 from reconciler.sim.site.cluster import SimCluster
 
 
@@ -31,6 +32,12 @@ def leftovers(cluster: SimCluster, views: Views) -> Iterator[str]:
             record, claim = views.spec_record(Kind.VIRTUAL_MACHINE, guest.name), views.claim(guest.name)
             if guest.life is Life.ALIVE and record is not None and (claim is None or claim.node != host.node):
                 yield f"vm {guest.name} is on {name}, which has not taken it over"
+            if (
+                guest.life is Life.ALIVE
+                and guest.tpm
+                and guest.tpm != remembered(stored(cluster, keys.tpm(guest.uid)))
+            ):
+                yield f"the store does not have what the TPM of {guest.name} remembers"
     claims = views.records(keys.CLAIMS, Claim)
     for vm, claim in claims.items():
         if claim.migration is not None or claim.plugging is not None:

@@ -24,7 +24,6 @@ from reconciler.planning.guests.intents import Verb
 from reconciler.planning.membership.liveness import Standing
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.ports.manifests import ApplyInput
-from reconciler.resources.devices import PciDevice
 from reconciler.resources.errors import VclError
 from reconciler.resources.kinds import Kind
 from reconciler.resources.rebalancing import RebalanceScope
@@ -299,10 +298,7 @@ def _release(cluster: SimCluster, words: Words) -> None:
 def _devices(cluster: SimCluster, words: Words) -> None:
     """The host has these, each in an IOMMU group of its own."""
     node, *classes = words
-    cluster.hosts[node].devices = tuple(
-        PciDevice(address=f"0000:{slot:02x}:00.0", class_=each, vendor="10de", device="2684", group=slot)
-        for slot, each in enumerate(classes, start=1)
-    )
+    cluster.hosts[node].install_devices(classes)
     cluster.world.say(f"built into {node}: {', '.join(classes)}")
 
 

@@ -11,7 +11,7 @@ from types import MappingProxyType
 from reconciler.sim.world import BadScript
 
 CLUSTER = "cluster.yaml"
-FIELDS = ("runStrategy", "priority", "deletionPolicy", "liveness")
+FIELDS = ("runStrategy", "priority", "deletionPolicy", "liveness", "tpm", "startAfter", "maxMemory")
 DISK = ("called", "pool", "image", "replaces", "source", "backup")
 """Of a VM's only disk, which it has when `disk` gives its size; `called`: its name; `pool`: empty for the
 default one; `source`: the Image that it is cloned from; `backup`: the one that it is restored from."""

@@ -150,7 +150,7 @@ class SimCluster:
         self.add(name, rank=self.hosts[before].rank, node=node, address=address)
 
     def replace(self, name: str) -> None:
-        """Another machine in its place, with its address and a copy of its manifests, and nothing else."""
+        """Another machine in its place, alike, with its address and a copy of its manifests, and no more."""
         before = self.hosts[name]
         self.hosts[name] = Host(
             rank=before.rank,
@@ -159,6 +159,7 @@ class SimCluster:
             directory=before.directory,
             bases=before.bases,
             stopped=before.stopped,
+            devices=before.devices,
             files=SimFiles(fsid=name, mounted=self.files),
         )
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from reconciler.loops.assembly import Node as Loops
@@ -64,6 +64,13 @@ class Host:
     """Its next daemon is started with `--accept-store`."""
     hypervisor: DummyHypervisor | None = None
     """That of its last daemon, also of one that waits for the store."""
+
+    def install_devices(self, classes: Iterable[str]) -> None:
+        """In place of those that it has."""
+        self.devices = tuple(
+            PciDevice(address=f"0000:{slot:02x}:00.0", class_=each, vendor="10de", device="2684", group=slot)
+            for slot, each in enumerate(classes, start=1)
+        )
 
     def suffer(self, faults: Faults) -> None:
         """These from now on, for the daemon that runs and for later ones."""

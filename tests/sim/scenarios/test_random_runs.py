@@ -128,6 +128,11 @@ def test_rules_for_placement_change_among_faults() -> None:
     assert soak(plan, parse).writes > 0
 
 
+def test_vms_keep_their_tpms_and_get_their_gpus_among_faults():
+    plan = Plan(seed=7, seconds=60.0, density=0.05, pace=0.7, fencing=True, moves=True, gear=True)
+    assert soak(plan, parse).moved > 0
+
+
 def test_hosts_that_swap_on_lines_that_jitter_are_not_fenced_and_keep_their_guests() -> None:
     assert soak(Plan(seed=1, seconds=120.0, stutter=True, fencing=True), parse).writes > 1000
 
