@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
+from pathlib import PurePath
 from random import Random
 
 from reconciler.loops.reports.cluster import view_of
@@ -181,8 +182,13 @@ class Answers:
         return bool(uids) and load(SpecRecord, value).metadata.uid not in uids
 
     def _bring_back(self, image: str) -> None:
-        """`rbd trash restore`: an older store knows the image, and not that it was purged."""
-        site = self._cluster.site
+        """From a trash: an older store knows the image, and not that it was purged."""
+        site, files = self._cluster.site, self._cluster.files.files
+        for aside in reversed(self._cluster.files.trashed):
+            path = aside.replace("/.trash/", "/").rpartition(".")[0]
+            if aside in files and PurePath(path).stem == image and path not in files:
+                self._cluster.world.say(f"mv -n {aside} {path}")
+                files[path] = files.pop(aside)
         if site is None:
             return
         for name, found in list(site.images.trash):

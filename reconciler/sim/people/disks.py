@@ -48,6 +48,7 @@ class DiskPeople:
         self._files = files
         self._random = Random(f"{seed}/disks")
         self._serial = 0
+        self._given_up = [BASE]
         self._said: dict[str, Mapping[str, str]] = {}
         self._answers = Answers(cluster, self._random, self._say_disk, choose=True)
 
@@ -71,14 +72,14 @@ class DiskPeople:
 
     def put_in_order(self) -> None:
         """They take back what cannot be, and from then on do what vcl asks of them."""
-        first = min(self._cluster.hosts)
-        self._stop_template(first)
-        self._image(first)
         if all(wanted(self._cluster, vm) for vm in HEIRS):
-            self._save(first, _path(self._random.choice(HEIRS)), None)
+            self._given_up.append(self._random.choice(HEIRS))
+        self._image(min(self._cluster.hosts))
         self._answer()
 
     def _answer(self) -> None:
+        for vm in self._given_up:  # soon after a backup was put back, a file that goes is written again
+            self._save(min(self._cluster.hosts), _path(vm), None)
         for vm in THEIR_VMS:
             self._answers.give(vm)
             unknown = stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm)) is None
@@ -90,7 +91,7 @@ class DiskPeople:
         first, self._said[vm] = min(self._cluster.hosts), disk
         if vm in PAIR:
             self._save(first, _path(PAIR[0]), self._pair())
-        else:
+        elif vm not in self._given_up:
             self._save(first, _path(RENAMED[0] if vm in RENAMED else vm), self._small(vm, **disk))
 
     def _furnish(self) -> None:
