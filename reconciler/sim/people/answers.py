@@ -34,6 +34,7 @@ IN_ITS_PLACE = re.compile(r"the domain on (?P<node>\S+) belongs to another VM of
 ARRIVED = re.compile(r"that has arrived: `virsh destroy (\S+)`")
 CUT_OFF = re.compile(r"has to start anew: `virsh destroy (\S+)`")
 HOLDER = re.compile(r"by VM (\S+) on \S+; stop the other one")
+LEFT_BY = re.compile(r"of an earlier run of VM ([^\s;]+)")
 PATIENT = 10.0
 """Seconds until a question that still stands is answered again."""
 
@@ -66,6 +67,8 @@ class Answers:
             self._bring_back(gone[1])
         elif "not started by vcl" in status.message:
             by_hand.destroy(cluster, vm)
+            ask_to_unlock(cluster, first, vm)
+        elif set(LEFT_BY.findall(status.message)) - {vm}:  # its own dead clients vcl has to cut off
             ask_to_unlock(cluster, first, vm)
         elif END.search(status.message) or self._outlives(vm):
             by_hand.destroy(cluster, vm)
