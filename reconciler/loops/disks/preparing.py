@@ -292,6 +292,18 @@ class DiskWork:
         """The keys that stand for the names of every image that the VM called `name` may write."""
         return writable_names(self._all(name, vm), name, self._context.views.cluster_spec().default_pool)
 
+    async def only_named(
+        self, record: SpecRecord, vm: VirtualMachineSpec, has: Collection[str]
+    ) -> frozenset[str]:
+        """Such keys of the images that only its manifest has; `has`: what its guest writes to."""
+        found: set[str] = set()
+        for disk in vm.disks:
+            pool, image = self._place(record.metadata.name, disk)
+            info = await self._backend(pool).inspect(image, timeout=self._context.deadlines.disk)
+            if info is None or info.identity not in has:
+                found.update(self._names_of(record, disk))
+        return await with_former(self._context, found)
+
     def _all(self, name: str, vm: VirtualMachineSpec) -> tuple[Disk, ...]:
         return disks_of(self._context, name, vm)
 

@@ -507,3 +507,15 @@ def test_a_guest_goes_on_that_stood_still_for_a_snapshot_which_the_store_has_los
     people.cluster.put(home, replace(guest, frozen=True))
     people.put_back(backup)
     assert (guest.incarnation, False) in [(it.incarnation, it.frozen) for it in people.cluster.guests(home)]
+
+
+@pytest.mark.parametrize(("has", "wants"), [("db", "mail"), ("mail", "db")])
+def test_a_guest_is_taken_over_with_its_image_though_the_manifest_of_another_names_that(people, has, wants):
+    backup, spare = people.world.storage.cluster.backup(), WEBS.replace("name: root", "name: spare")
+    people.save(has, vm(has, ROOT, spare))
+    people.save(wants, vm(wants, ROOT))
+    people.save(wants, vm(wants, ROOT, spare), wait=10.0)
+    people.put_back(backup)
+    assert [people.status(name).phase for name in (has, wants)] == [Phase.RUNNING] * 2
+    assert "name/files/web.root" in load(Claim, people.stored(keys.claim(has))).disks
+    assert FILE not in people.disks(wants)

@@ -42,6 +42,7 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     started = replace(record, metadata=replace(record.metadata, generation=domain.generation))
     look = await disks.look(started, vm, runs=True)
     has = await holdings(context, job, look.prepared.identities)
+    has = tuple(sorted({*has} - await disks.only_named(record, vm, has)))  # another guest may have those
     if look.definition is None:
         # Disks that its manifest has got since, or that are to grow, wait for the next start.
         there = tuple(disk for disk in vm.disks if disk.name not in look.prepared.missing)
