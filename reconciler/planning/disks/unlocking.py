@@ -103,7 +103,7 @@ def way_past(holder: DiskHolder) -> str:
     """What a person can do for a VM that it keeps from starting. To unlock is advised only where it works."""
     why, cure = refusal(holder)
     if why:
-        return cure if holder.daemon else f"`{cure}`, or name another `image` for this VM"
+        return cure if holder.daemon else f"`{cure}`, or give this VM an image of its own by `image:`"
     return (
         "end that client; only if it is surely dead, or must lose the image: "
         "`vcl disk unlock VM DISK` shows it, asks, shuts it out and breaks its lock"

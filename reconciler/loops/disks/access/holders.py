@@ -28,5 +28,5 @@ async def why_not(
         return error
     return ImageInUse(
         f"its image is open elsewhere: {'; '.join(holders)} ({error.message})",
-        cure="end that process, or name another `image` for this VM",
+        cure="end that process, or give this VM an image of its own by `image:`",
     )

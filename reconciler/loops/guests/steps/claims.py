@@ -57,7 +57,7 @@ async def commit_claim(
             cure="stop the other one, or name another device",
         )
     if any(key.startswith(keys.DISKS) for key in lost):
-        instead = "name another `image` for this VM"
+        instead = "give this VM an image of its own by `image:`"
         if job.record is not None and job.record.metadata.deletion_timestamp:
             instead = "name the image and its pool in that one's manifest to keep it"
         raise ImageInUse(
