@@ -128,7 +128,7 @@ class Answers:
 
     def end_what_keeps_a_host_out(self) -> None:
         """As `vcl get nodes` asks, and only a guest with another node's mark, or of which its node has read
-        no record: the others that has to end."""
+        no record: any other the node has to end."""
         cluster = self._cluster
         for loops in filter(None, map(cluster.loops, sorted(cluster.hosts))):
             for line in view_of(loops).nodes:

@@ -127,9 +127,8 @@ class Stewards:
     def _take_back(self) -> None:
         """For ever: the store may be away, or an older one be put back."""
         cluster, site = self._cluster, self._cluster.site
-        on = min(
-            (it for it in cluster.hosts if cluster.loops(it) and not (site and site.bars(it))), default=""
-        )
+        working = (it for it in cluster.hosts if cluster.loops(it) and not (site and site.bars(it)))
+        on = min(working, default="")
         for record in self._rules() if on else ():
             path = record.source.path
             if record.kind == Kind.CLUSTER:
