@@ -26,7 +26,7 @@ def test_one_that_the_stores_copy_has_replaced_comes_back_as_the_manual_says(pro
     node.stop_vcld()
     node.virsh("destroy", "desk")
     desk.rename(desk.with_suffix(".old"))
-    desk.with_suffix(".replaced").rename(desk)
+    min(desk.parent.glob(f"{desk.name}.replaced-*")).rename(desk)
     node.start_vcld()
     proof.until(lambda: "desk" in node.virsh("list", "--name", "--state-running"), "it runs again")
     assert certificate(desk) == newer

@@ -1,8 +1,8 @@
 """What the TPMs of guests remember: libvirt has a directory for each domain, and swtpm a file in it.
 
 Invariant: a file is complete under its name. Locks, and what swtpm keeps for a migration, are left out. What
-is replaced stays as UID.replaced, until the next: it is the newer one when the store was put back, or when
-the host went down before vcld had copied it.
+is replaced stays as UID.replaced-TIME: it is the newer one when the store was put back, or when the host
+went down before vcld had copied it.
 """
 
 from __future__ import annotations
@@ -11,11 +11,14 @@ import os
 import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from reconciler.resources.errors import ControllerUnavailable
 
 _LASTING = "*/*.permall"
+_KEPT = timedelta(days=30)
+"""By age, not by number: each start that fails leaves one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,14 +46,21 @@ class TpmFiles:
                 with open(os.open(aside / name, os.O_CREAT | os.O_WRONLY, 0o600), "wb") as file:
                     file.write(content)
             if files and self.read(uid) not in ({}, files):
-                replaced = self.root / f"{uid}.replaced"
-                shutil.rmtree(replaced, ignore_errors=True)
-                place.rename(replaced)
+                _keep(place)
             shutil.rmtree(place, ignore_errors=True)
             if files:
                 aside.rename(place)
         except OSError as error:
             raise _unusable(error) from error
+
+
+def _keep(place: Path) -> None:
+    now = datetime.now(UTC)
+    oldest, newest = (place.with_suffix(f".replaced-{at:%Y%m%dT%H%M%S-%f}") for at in (now - _KEPT, now))
+    place.rename(newest)
+    for each in place.parent.glob(f"{place.name}.replaced-*"):
+        if each < oldest:
+            shutil.rmtree(each)
 
 
 def _unusable(error: OSError) -> ControllerUnavailable:

@@ -1,0 +1,13 @@
+"""What a host keeps of a TPM that the store's copy replaces."""
+
+from reconciler.adapters.libvirt.guests.tpms import TpmFiles
+
+STATE = "tpm2/tpm2-00.permall"
+
+
+def test_it_outlasts_the_starts_that_follow_and_goes_when_it_is_old(tmp_path):
+    (tmp_path / "u.replaced-20200101T000000-000000").mkdir()
+    for content in (b"newer", b"stored", b"stored", b"again"):
+        TpmFiles(root=tmp_path).write("u", {STATE: content})
+    kept = [(each / STATE).read_bytes() for each in sorted(tmp_path.iterdir())]
+    assert kept == [b"again", b"newer", b"stored"]
