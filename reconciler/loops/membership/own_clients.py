@@ -72,11 +72,15 @@ class OwnClients:
         wanted = replace(complete(known, self._clients()), watchdog=self._armed())
         if wanted == known and not anyhow:
             return True
-        result = await self._writer.commit(
-            compares={self._key: self._revision}, puts={self._key: dump(wanted)}, wait=False
-        )
-        if isinstance(result, Committed):
-            self._take(result.revision)
+        self._writer.at_rest.clear()
+        try:
+            result = await self._writer.commit(
+                compares={self._key: self._revision}, puts={self._key: dump(wanted)}, wait=False
+            )
+            if isinstance(result, Committed):
+                self._take(result.revision)
+        finally:
+            self._writer.at_rest.set()
         return isinstance(result, Committed)
 
     def _take(self, revision: int) -> None:

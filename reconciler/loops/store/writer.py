@@ -30,6 +30,9 @@ class Writer:
         self._guards: dict[str, int] = {}
         self.committed: Callable[[int], None] = lambda revision: None
         """Told of each commit, to wake the other nodes."""
+        self.at_rest = asyncio.Event()
+        """Cleared while this daemon adds to its own session, until the guard is that write's revision."""
+        self.at_rest.set()
 
     def guard(self, key: str, revision: int) -> None:
         """Compare `key` with this revision in every transaction from now on: ours as long as it stands."""
@@ -61,6 +64,13 @@ class Writer:
             result = await self._store.txn(txn)
         except OutcomeUnknown:
             result = await self._resolve(txn)
+        match conflicts(result):
+            case (key,) if key.startswith(keys.SESSIONS) and key not in (compares or {}):
+                await self.at_rest.wait()
+                if self._guards.get(key, 0) > wanted[key]:  # by its own write: the session goes on
+                    return await self.commit(
+                        compares=compares, puts=puts, deletes=deletes, guards=guards, wait=wait
+                    )
         if isinstance(result, Committed):
             self.committed(result.revision)
         if wait and isinstance(result, Committed):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from reconciler.loops.membership.own_clients import OwnClients, complete
 from reconciler.loops.membership.session import Entry, HostIdentity, begin
 from reconciler.loops.store.cache import StoreCache
 from reconciler.loops.store.views import Views
-from reconciler.loops.store.writer import Writer
+from reconciler.loops.store.writer import Writer, conflicts
 from reconciler.resources import keys
 from reconciler.resources.records import ArmedWatchdog, Session, load
 from reconciler.sim.clock import SeededIds, VirtualClock
@@ -51,3 +53,28 @@ async def test_the_end_of_a_watchdog_is_written_even_when_nothing_seems_to_be_th
     assert await again.confirm()
     found = (await store.get([keys.session("r1")]))[keys.session("r1")]
     assert load(Session, found.value).watchdog is None
+
+
+class AnswersLate(MemoryStore):
+    async def txn(self, txn, **how):
+        result = await super().txn(txn, **how)
+        await asyncio.sleep(0)
+        return result
+
+
+async def test_a_write_beside_that_of_a_new_client_is_taken_and_none_after_the_sessions_end():
+    store = AnswersLate(MemoryCluster())
+    begun = await begin(store, Entry(host=HOST), VirtualClock(), SeededIds(1))
+    cache = StoreCache(store)
+    await cache.step(0.0)
+    writer, session = Writer(store, cache, SeededIds(2)), keys.session("r1")
+    own = OwnClients(Views(cache), writer, "r1", begun, lambda: ["10.77.0.1:0/7"])
+
+    async def refused():
+        write = writer.commit(puts={"a": b"1"}, guards=(session,), wait=False)
+        return conflicts((await asyncio.gather(own.confirm(), write))[1])
+
+    assert await refused() == ()
+    await begin(store, Entry(host=HOST), VirtualClock(), SeededIds(3))
+    await cache.step(0.0)
+    assert await refused() == (session,)
