@@ -45,6 +45,7 @@ class OwnClients:
         self._revision = begun.session_revision
         self._clients = clients
         self._armed = armed
+        writer.in_session(self._key, begun.session)
 
     async def run(self) -> None:
         """Look every second."""
@@ -72,15 +73,11 @@ class OwnClients:
         wanted = replace(complete(known, self._clients()), watchdog=self._armed())
         if wanted == known and not anyhow:
             return True
-        self._writer.at_rest.clear()
-        try:
-            result = await self._writer.commit(
-                compares={self._key: self._revision}, puts={self._key: dump(wanted)}, wait=False
-            )
-            if isinstance(result, Committed):
-                self._take(result.revision)
-        finally:
-            self._writer.at_rest.set()
+        result = await self._writer.commit(
+            compares={self._key: self._revision}, puts={self._key: dump(wanted)}, wait=False
+        )
+        if isinstance(result, Committed):
+            self._take(result.revision)
         return isinstance(result, Committed)
 
     def _take(self, revision: int) -> None:

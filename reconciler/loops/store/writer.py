@@ -12,6 +12,7 @@ from reconciler.ports.clock import Ids
 from reconciler.ports.store import Store
 from reconciler.resources import keys
 from reconciler.resources.errors import OutcomeUnknown, StoreError, StoreUnavailable
+from reconciler.resources.records import Session, load
 from reconciler.resources.transactions import Committed, Compare, Conflict, NotApplied, Put, Txn, TxnResult
 
 log = logging.getLogger(__name__)
@@ -28,15 +29,17 @@ class Writer:
         self._cache = cache
         self._ids = ids
         self._guards: dict[str, int] = {}
+        self._sessions: dict[str, int] = {}
         self.committed: Callable[[int], None] = lambda revision: None
         """Told of each commit, to wake the other nodes."""
-        self.at_rest = asyncio.Event()
-        """Cleared while this daemon adds to its own session, until the guard is that write's revision."""
-        self.at_rest.set()
 
     def guard(self, key: str, revision: int) -> None:
         """Compare `key` with this revision in every transaction from now on: ours as long as it stands."""
         self._guards[key] = revision
+
+    def in_session(self, key: str, session: int) -> None:
+        """Only this daemon writes a record with this number: what it adds to that refuses no other write."""
+        self._sessions[key] = session
 
     def holds(self, key: str) -> bool:
         """Whether the guard still stands, as far as the cache knows."""
@@ -65,17 +68,26 @@ class Writer:
         except OutcomeUnknown:
             result = await self._resolve(txn)
         match conflicts(result):
-            case (key,) if key.startswith(keys.SESSIONS) and key not in (compares or {}):
-                await self.at_rest.wait()
-                if self._guards.get(key, 0) > wanted[key]:  # by its own write: the session goes on
-                    return await self.commit(
-                        compares=compares, puts=puts, deletes=deletes, guards=guards, wait=wait
-                    )
+            case (key,) if key not in (compares or {}) and await self._goes_on(key, wanted[key]):
+                return await self.commit(
+                    compares=compares, puts=puts, deletes=deletes, guards=guards, wait=wait
+                )
         if isinstance(result, Committed):
             self.committed(result.revision)
         if wait and isinstance(result, Committed):
             await self._catch_up(result.revision)
         return result
+
+    async def _goes_on(self, key: str, compared: int) -> bool:
+        """Whether the store has a later record of this very session, which is then the guard. An earlier one
+        is that of a store that was put back."""
+        found = (await self._store.get([key])).get(key) if key in self._sessions else None
+        if found is None or found.revision <= compared:
+            return False
+        if load(Session, found.value).session != self._sessions[key]:
+            return False
+        self.guard(key, found.revision)
+        return True
 
     async def _catch_up(self, revision: int) -> None:
         try:

@@ -10,7 +10,8 @@ from reconciler.loops.store.cache import StoreCache
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer, conflicts
 from reconciler.resources import keys
-from reconciler.resources.records import ArmedWatchdog, Session, load
+from reconciler.resources.records import ArmedWatchdog, Session, dump, load
+from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.clock import SeededIds, VirtualClock
 from reconciler.sim.store import MemoryCluster, MemoryStore
 
@@ -78,3 +79,19 @@ async def test_a_write_beside_that_of_a_new_client_is_taken_and_none_after_the_s
     await begin(store, Entry(host=HOST), VirtualClock(), SeededIds(3))
     await cache.step(0.0)
     assert await refused() == (session,)
+
+
+async def test_a_write_is_taken_after_a_new_client_that_was_not_answered_but_not_by_an_older_store():
+    cluster = MemoryCluster()
+    store, session = MemoryStore(cluster), keys.session("r1")
+    begun = await begin(store, Entry(host=HOST), VirtualClock(), SeededIds(1))
+    cache, older = StoreCache(store), cluster.backup()
+    await cache.step(0.0)
+    writer = Writer(store, cache, SeededIds(2))
+    assert await OwnClients(Views(cache), writer, "r1", begun, tuple).step()
+    late = complete(Views(cache).record(session, Session), ["10.77.0.1:0/7"])
+    cluster.apply(Txn(id="late", puts=(Put(key=session, value=dump(late)),)))
+
+    assert conflicts(await writer.commit(puts={"a": b"1"}, guards=(session,), wait=False)) == ()
+    cluster.restore(older)
+    assert conflicts(await writer.commit(puts={"a": b"2"}, guards=(session,), wait=False)) == (session,)
