@@ -59,10 +59,12 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Look:
-    """`definition` is None while `prepared.missing` names disks that must be made or grown first."""
+    """`definition` is None while `prepared.missing` names disks that must be made or grown first. `images`:
+    by the key of its name the identity of each writable one, empty when it is not made."""
 
     prepared: Prepared
     definition: Definition | None
+    images: Mapping[str, str]
     notes: tuple[str, ...] = ()
 
 
@@ -120,10 +122,15 @@ class DiskWork:
                 await record_layers(self._context, item.pool)
                 identities.update(_names_of(item.action.info))
         notes = tuple(p.action.note for p in planned if isinstance(p.action, Use) and p.action.note)
+        images = {
+            name_key(p.pool, p.image): "" if isinstance(p.action, Make) else p.action.info.identity
+            for p in planned
+            if not p.disk.read_only
+        }
         if missing:
             held = tuple(sorted(await with_former(self._context, identities)))
             prepared = Prepared(uid=uid, generation=generation, identities=held, missing=missing)
-            return Look(prepared=prepared, definition=None, notes=notes)
+            return Look(prepared=prepared, definition=None, images=images, notes=notes)
         definition = await self._render(record, vm, planned, devices)
         identities.update(device_key(self._context.node, each) for each in (*devices, *definition.devices))
         foreign = await self._foreign_writable(definition, planned)
@@ -133,7 +140,7 @@ class DiskWork:
         held = tuple(sorted(await with_former(self._context, identities)))
         files = tuple(path for path in written_by_xml(vm) if path in foreign and is_file(foreign[path]))
         prepared = Prepared(uid=uid, generation=generation, identities=held, own=files)
-        return Look(prepared=prepared, definition=definition, notes=notes)
+        return Look(prepared=prepared, definition=definition, images=images, notes=notes)
 
     async def make(
         self, record: SpecRecord, vm: VirtualMachineSpec, progress: Callable[[float], None]
@@ -291,18 +298,6 @@ class DiskWork:
     def names(self, vm: VirtualMachineSpec, name: str) -> tuple[str, ...]:
         """The keys that stand for the names of every image that the VM called `name` may write."""
         return writable_names(self._all(name, vm), name, self._context.views.cluster_spec().default_pool)
-
-    async def only_named(
-        self, record: SpecRecord, vm: VirtualMachineSpec, has: Collection[str]
-    ) -> frozenset[str]:
-        """Such keys of the images that only its manifest has; `has`: what its guest writes to."""
-        found: set[str] = set()
-        for disk in vm.disks:
-            pool, image = self._place(record.metadata.name, disk)
-            info = await self._backend(pool).inspect(image, timeout=self._context.deadlines.disk)
-            if info is None or info.identity not in has:
-                found.update(self._names_of(record, disk))
-        return await with_former(self._context, found)
 
     def _all(self, name: str, vm: VirtualMachineSpec) -> tuple[Disk, ...]:
         return disks_of(self._context, name, vm)

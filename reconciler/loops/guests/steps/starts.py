@@ -272,6 +272,5 @@ class Starts:
         vm, record = context.views.started_with(name, claim.uid) or job.vm, job.record
         if vm is None or record is None:
             raise ConflictError(f"the record of {name} cannot be read")
-        named = (await self._disks.look(record, vm)).prepared.identities
-        found = images_in(await holdings(context, job, named))
+        found = images_in(await holdings(context, job, await self._disks.look(record, vm)))
         return tuple(sorted(set(found) - set(claim.disks)))

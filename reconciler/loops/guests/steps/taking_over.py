@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.identities import identity_of, with_former
-from reconciler.loops.disks.preparing import DiskWork
+from reconciler.loops.disks.preparing import DiskWork, Look
 from reconciler.loops.guests.steps.claims import Job, commit_claim, disk_claims, held_by
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.guests.adopting import as_it_runs
@@ -41,8 +41,7 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     # Its mark keeps the generation that it was started with: what has changed since is still to come to it.
     started = replace(record, metadata=replace(record.metadata, generation=domain.generation))
     look = await disks.look(started, vm, runs=True)
-    has = await holdings(context, job, look.prepared.identities)
-    has = tuple(sorted({*has} - await disks.only_named(record, vm, has)))  # another guest may have those
+    has = await holdings(context, job, look)
     if look.definition is None:
         # Disks that its manifest has got since, or that are to grow, wait for the next start.
         there = tuple(disk for disk in vm.disks if disk.name not in look.prepared.missing)
@@ -75,9 +74,10 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     )
 
 
-async def holdings(context: NodeContext, job: Job, wanted: tuple[str, ...]) -> tuple[str, ...]:
+async def holdings(context: NodeContext, job: Job, look: Look) -> tuple[str, ...]:
     """The images that it may write to and the host's devices that it has, as a claim holds them, whatever its
-    manifest says by now; names in pools are kept as well."""
+    manifest says by now; with their names in pools. What only its manifest names may be another guest's."""
+    wanted = look.prepared.identities
     if not isinstance(job.controller, Adopter):
         return wanted
     found = await job.controller.stranger(job.name, timeout=context.deadlines.observe)
@@ -85,6 +85,7 @@ async def holdings(context: NodeContext, job: Job, wanted: tuple[str, ...]) -> t
         raise ConflictError(f"the domain {job.name} has ended meanwhile")
     live = {await identity_of(context, path) for path in found.writable}
     named = {image for image in wanted if image.startswith("name/")}
+    named -= {name for name, identity in look.images.items() if identity not in live}
     devices = {device_key(context.node, address) for address in found.devices}
     return tuple(sorted(await with_former(context, live) | named | devices))
 
