@@ -155,8 +155,7 @@ class Views:
         """The recorded disks of a VM, by name, also those that it has no more. None: one cannot be read."""
         items = self.cache.prefix(keys.places(uid))
         found = [self.record(item.key, DiskPlace) for item in items]
-        pin = self.record(keys.pin(name), Pin)
-        started = pin.spec if pin is not None and pin.uid == uid else {}
+        started = self.pinned(name, uid)
         known = {place.disk: self._with_iso(place, started) for place in found if place is not None}
         return known if len(known) == len(found) else None
 
@@ -179,16 +178,20 @@ class Views:
             return place
         return replace(place, iso=isos(started).get(place.disk, "" if place.left else None))
 
+    def pinned(self, name: str, uid: str) -> Mapping[str, Any]:
+        """As `started_with`, as it was written; empty when none is known."""
+        pin = self.record(keys.pin(name), Pin)
+        return pin.spec if pin is not None and pin.uid == uid else {}
+
     def started_with(self, name: str, uid: str) -> VirtualMachineSpec | None:
         """The spec that the present run of the VM `uid` counts as started with; None when none is known.
         Raises InvalidInput when it cannot be read."""
-        pin = self.record(keys.pin(name), Pin)
-        if pin is None or pin.uid != uid or not pin.spec:
+        if not (spec := self.pinned(name, uid)):
             return None
         record, vm = self.spec_record(Kind.VIRTUAL_MACHINE, name), self.vm(name)
-        if record is not None and pin.spec == record.spec:
+        if record is not None and spec == record.spec:
             return vm  # as nearly always
-        return self._placed(name, decode(VirtualMachineSpec, pin.spec, "spec"))
+        return self._placed(name, decode(VirtualMachineSpec, spec, "spec"))
 
     def node_in_force(self, name: str, spec: NodeSpec | None = None) -> InForce:
         """What counts of a node: its manifest (or `spec` instead of it), and what verbs asked for."""

@@ -17,7 +17,7 @@ from reconciler.loops.host.context import NodeContext
 from reconciler.ports.controller import TpmKeeper
 from reconciler.resources import keys
 from reconciler.resources.errors import ControllerUnavailable, StoreError
-from reconciler.resources.records import Claim, ClaimPhase, Pin, TpmRecord, dump
+from reconciler.resources.records import Claim, ClaimPhase, TpmRecord, dump
 
 log = logging.getLogger(__name__)
 
@@ -104,7 +104,6 @@ class Tpms:
         uid = claim.uid if claim is not None else ""
         if last is not None and last.uid == uid and last.tpm is not None:
             return last.tpm
-        pin = self._context.views.record(keys.pin(job.name), Pin)
         today = job.record.spec if job.record is not None else {}
-        spec = pin.spec if pin is not None and pin.uid == uid and pin.spec else today
+        spec = self._context.views.pinned(job.name, uid) or today
         return bool(spec.get("tpm")) or "<tpm" in spec.get("domainXML", "")
