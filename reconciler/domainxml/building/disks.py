@@ -122,8 +122,8 @@ def _match(disk: ET.Element, wanted: _Wanted) -> int:
     if wanted.name:
         named = answers_to(wanted.name, alias=alias, target=target, serial=text_of(child(disk, "serial")))
     else:
-        named = alias == wanted.alias
-    return 1 + named if named else place_of(disk) == posixpath.normpath(wanted.path)
+        named = int(alias == wanted.alias)
+    return 1 + named if named else int(place_of(disk) == posixpath.normpath(wanted.path))
 
 
 def _attribute(disk: ET.Element, tag: str, name: str) -> str | None:

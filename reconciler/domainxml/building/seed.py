@@ -41,8 +41,9 @@ def meta_data(own: str, known: Mapping[str, str]) -> str:
 
 def for_another_guest(own: str) -> str:
     """The user's text without an instance id, and such that it gets one."""
-    has = _read(own)
-    return _written({key: value for key, value in has.items() if key != INSTANCE}) if has else own
+    if meta_data(own, {INSTANCE: "any"}) != own:
+        return own
+    return _written({key: value for key, value in _read(own).items() if key != INSTANCE})
 
 
 def _read(text: str) -> dict[str, object]:

@@ -145,7 +145,13 @@ def test_a_deleted_vm_comes_back_as_the_backup_has_it_with_its_addresses(site, v
 
 @pytest.mark.parametrize(
     ("had", "gets"),
-    [("instance-id: i-1\n", {}), ('{"instance-id": "i-1", "zone": "a"}', {"metaData": "zone: a\n"})],
+    [
+        ("instance-id: i-1\n", {}),
+        ('{"instance-id": "i-1", "zone": "a"}', {"metaData": "zone: a\n"}),
+        ("{}", {}),
+        ("---\n", {}),
+        ("zone: a  # east\n", {"metaData": "zone: a  # east\n"}),
+    ],
 )
 def test_a_clone_is_a_new_guest_to_cloud_init(site, vcl, had, gets):
     site.kept(ROOT, cloudInit={"metaData": had})
