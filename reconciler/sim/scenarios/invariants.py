@@ -69,7 +69,7 @@ class Invariants:
         self._broken: list[str] = []
         self._holders: dict[int, str] = {}
         self._epoch = 0
-        self._sessions: dict[str, int] = {}
+        self._sessions: dict[str, Session] = {}
         self._claims: dict[str, Claim] = {}
         self._images: dict[str, str] = {}
         self._tpms: dict[str, dict[str, str]] = {}
@@ -113,7 +113,7 @@ class Invariants:
             if item.key == keys.EPOCH:
                 self._epoch = load(Epoch, item.value).epoch
             elif item.key.startswith(keys.SESSIONS):
-                self._sessions[item.key] = load(Session, item.value).session
+                self._sessions[item.key] = load(Session, item.value)
             elif item.key.startswith(keys.CLAIMS):
                 self._claims[item.key] = load(Claim, item.value)
             elif item.key.startswith(keys.DISKS):
@@ -220,7 +220,7 @@ class Invariants:
             if put.key == keys.EPOCH:
                 self._follow_epoch(load(Epoch, put.value), compared)
             elif put.key.startswith(keys.SESSIONS):
-                self._follow_session(put.key, load(Session, put.value).session)
+                self._follow_session(put.key, load(Session, put.value))
             elif put.key.startswith(keys.CLAIMS):
                 claim = load(Claim, put.value)
                 if claim.node and keys.session(claim.node) not in compared:
@@ -230,7 +230,7 @@ class Invariants:
             elif put.key.startswith(keys.DISKS):
                 self._follow_image(put.key, load(DiskClaim, put.value))
             elif put.key.startswith(keys.TPMS):
-                self._follow_tpm(put.key, remembered(put.value), ended=len(txn.puts) > 1)
+                self._follow_tpm(put.key, remembered(put.value), txn)
             elif put.key.startswith(keys.MANIFESTS):
                 self.files.stored(keys.manifest_path(put.key), put.value)
 
@@ -242,18 +242,20 @@ class Invariants:
         if holder != epoch.holder:
             self._broken.append(f"{holder} acted with epoch {epoch.epoch}, which {epoch.holder} took")
 
-    def _follow_tpm(self, key: str, now: dict[str, str], *, ended: bool) -> None:
-        if ended and key not in self._tpms:
+    def _follow_tpm(self, key: str, now: dict[str, str], txn: Txn) -> None:
+        claims = (load(Claim, put.value) for put in txn.puts if put.key.startswith(keys.CLAIMS))
+        if any(not claim.node for claim in claims) and key not in self._tpms:
             return  # a run that an older store takes for the last one
         before, self._tpms[key] = self._tpms.get(key, now), now
         if now["made"] != before["made"] or int(now["starts"]) < int(before["starts"]):
             self._broken.append(f"{key} goes back from {before} to {now}")
 
-    def _follow_session(self, key: str, session: int) -> None:
-        before = self._sessions.get(key, 0)
-        if session <= before:
-            self._broken.append(f"{key} went from {before} to {session}")
-        self._sessions[key] = session
+    def _follow_session(self, key: str, now: Session) -> None:
+        """A higher number, or the same with more clients."""
+        before = self._sessions.get(key)
+        if before is not None and not (before.session, {*before.clients}) < (now.session, {*now.clients}):
+            self._broken.append(f"{key} went from {before.session} to {now.session}")
+        self._sessions[key] = now
 
     def _follow_claim(self, key: str, claim: Claim) -> None:
         before = self._claims.get(key, Claim())

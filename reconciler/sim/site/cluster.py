@@ -227,7 +227,7 @@ class SimCluster:
     async def _run(self, ports: NodePorts, keeper: OrderKeeper) -> bool:
         """Whether to begin anew."""
         host = self.hosts[ports.name]
-        host.running, host.refused = None, ""
+        host.running, host.refused, host.clients = None, "", []
         host.directory = _opened_again(host.directory, host.node)
         identity = self._entry(ports, host)
         now = _run_of(ports, host)
@@ -373,6 +373,7 @@ class SimCluster:
             backups=self.backups,
             pools={POOL_NAME: POOL_SPEC} if self.site is not None else {},
             ceph_pools=lambda: self._ceph_pools(host),
+            ceph_clients=lambda: host.clients,
             directory=host.directory,
             bases=host.bases,
             stopped=host.stopped,

@@ -59,6 +59,8 @@ class Host:
     files: SimFiles = field(default_factory=SimFiles)
     """Those that no other host sees; what all hosts share is mounted there."""
     running: Loops | None = None
+    clients: list[str] = field(default_factory=list)
+    """Those of Ceph that its daemon has made in this session."""
     refused: str = ""
     accepts: bool = False
     """Its next daemon is started with `--accept-store`."""

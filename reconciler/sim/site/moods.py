@@ -46,6 +46,7 @@ class Moods:
         agenda.now_and_then(self._random, 10 * pace, self._misbehave)
         agenda.now_and_then(self._random, 10 * pace, self._lag)
         agenda.now_and_then(self._random, 10 * pace, self._lag_of_ceph)
+        agenda.now_and_then(self._random, 3 * pace, self._connect)
 
     def _strike(self) -> None:
         host, how = self._any_host(), self._random.choice((*ENDS, None))
@@ -80,6 +81,12 @@ class Moods:
         self._world.schedule.call_later(
             self._lasts(host, f"calls to Ceph take up to {lag:g} s"), lags.pop, host, 0
         )
+
+    def _connect(self) -> None:
+        host = self._any_host()
+        client = f"{self._world.node(host).address}:0/{self._random.randrange(2**31, 2**32)}"
+        self._world.say(f"the daemon on {host} is one more client of Ceph: {client}")
+        self._cluster.hosts[host].clients.append(client)
 
     def _lasts(self, host: str, what: str) -> float:
         seconds = min(self._random.expovariate(1 / 15.0), self._ends - self._world.now)
