@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from reconciler.domainxml.names import disk_alias
@@ -43,6 +43,24 @@ def to_vm(client: Client, head: Mapping[str, Any], id: str, target: str, name: s
         warn(f"a new VM gets all disks of the backup: {', '.join(disks)}")
     print(f"'vcl start {name}' starts it, and restores its disks first")
     return 0
+
+
+def refuse_awaited(client: Client, ids: Collection[str]) -> None:
+    """Raises ConflictError when a disk is still to be made of one of these backups."""
+    for vm in client.objects(VM).get("items") or []:
+        name = vm["metadata"]["name"]
+        for disk in vm["spec"].get("disks", ()):
+            id = disk.get("source", {}).get("backup", {}).get("id")
+            if id in ids and not _is_made(images(client, name)[disk["name"]]):
+                raise ConflictError(
+                    f"{VM.singular}/{name} is still to get its disk {disk['name']} from {id}",
+                    cure=f"'vcl start {name}' restores it; or restore another backup, or delete that VM",
+                )
+
+
+def _is_made(disk: Object) -> bool:
+    """Of an image that only another host sees, the record tells."""
+    return bool(disk.get("identity")) or disk.get("recorded") == where(disk["pool"], disk["image"])
 
 
 def _anew(client: Client, head: Mapping[str, Any], name: str, source: Object) -> bool:

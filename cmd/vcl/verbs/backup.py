@@ -319,11 +319,14 @@ def prune(
       vcl backup prune web/20261224T020000Z-1f0c2a3b
     """
     from reconciler.adapters.backups.vcl_restore import backups
+    from vcl.manifests.restoring import refuse_awaited
 
     place, secret = opened(ctx, target, directory, key)
     there = set(guarded(lambda: backups(place)))
     if unknown := [id for id in ids or () if id not in there]:
         raise NotFound(f"there is no backup {unknown[0]}", cure="'vcl backup list' shows them")
+    if ids and not directory:
+        refuse_awaited(connect(ctx), ids)
     remove(place, ids or (), secret)
     return 0
 

@@ -81,7 +81,7 @@ class ScheduledBackups:
 
     async def drop(self, vm: str, names: Sequence[str], spec: BackupScheduleSpec) -> None:
         """See Scheduled."""
-        wanted = {source.backup.id for source in self._context.views.awaited() if source.backup}
+        wanted = {source.backup.id for _, source in self._context.views.awaited() if source.backup}
         if old := [name for name in names if name not in wanted]:
             await self._desk.runner.prune(self._desk.target(spec.target)[1], old)
 

@@ -17,7 +17,7 @@ from reconciler.loops.snapshots.reverting import Reverting
 from reconciler.loops.snapshots.taking import PATIENCE, Taking, Wanted
 from reconciler.loops.snapshots.works import Work, Works
 from reconciler.planning.snapshots.gathering import VmSnapshot
-from reconciler.resources.errors import ConflictError, InvalidInput, NotFound
+from reconciler.resources.errors import ConflictError, HasClones, InvalidInput, NotFound
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import EventType
 from reconciler.resources.snapshots import NAME
@@ -108,12 +108,17 @@ class SnapshotDesk:
         return taken
 
     async def drop(self, vm: str, name: str, *, quietly: bool = False, routine: bool = False) -> None:
-        """Delete one. `routine`: no person asks, so it waits for its turn, and leaves one that a clone is
-        still to be made of. Raises NotFound, ConflictError, HasClones, DiskError."""
+        """Delete one, unless a clone is still to be made of it. `routine`: no person asks, so that is no
+        error, and it waits for its turn. Raises NotFound, ConflictError, HasClones, DiskError."""
         own = {(disk.image.partition("/")[2], name) for disk in (await self._find(vm, name)).disks}
-        clones = (source.clone for source in self._context.views.awaited() if source.clone)
-        if routine and any((clone.image, clone.snapshot) in own for clone in clones):
-            return
+        for other, source in self._context.views.awaited():
+            if source.clone and (source.clone.image, source.clone.snapshot) in own:
+                if routine:
+                    return
+                raise HasClones(
+                    f"virtualmachine '{other}' is still to get a disk from snapshot '{name}'",
+                    cure=f"`vcl start {other}` makes that disk; or delete that VM first",
+                )
 
         async def drop(progress: Callable[[float], None]) -> None:
             images = await self._images.of(vm)

@@ -159,8 +159,8 @@ class Views:
         known = {place.disk: self._with_iso(place, started) for place in found if place is not None}
         return known if len(known) == len(found) else None
 
-    def awaited(self) -> Iterator[DiskSource]:
-        """What disks are still to be made of: that is done when their VM starts, which may be days away."""
+    def awaited(self) -> Iterator[tuple[str, DiskSource]]:
+        """VMs, and what their disks are still to be made of: a start does that, which may be days away."""
         for name, vm in self.specs(Kind.VIRTUAL_MACHINE).items():
             record = self.spec_record(Kind.VIRTUAL_MACHINE, name)
             places = (self.places(name, record.metadata.uid) if record is not None else None) or {}
@@ -168,7 +168,7 @@ class Views:
                 place = places.get(disk.name)
                 made = place is not None and place.identity and disk.image in (None, place.image)
                 if disk.source is not None and not made:
-                    yield disk.source
+                    yield name, disk.source
 
     def _with_iso(self, place: DiskPlace, started: Mapping[str, Any]) -> DiskPlace:
         """Earlier releases did not record of what a CD is a copy: what the VM was started with says it, and

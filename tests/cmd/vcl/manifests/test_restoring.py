@@ -200,3 +200,23 @@ def test_no_restore_leaves_the_guest_on_the_image_that_its_domainxml_names(site)
     id = site.kept(ROOT)
     site.define(ROOT, domainXML=with_file(site.image(site.vm)))
     assert "write <alias name='ua-disk-root'/> into that <disk>" in site.restore(id, code=1)
+
+
+def test_a_snapshot_stays_until_its_clone_has_its_disks(site, vcl):
+    site.kept(ROOT)
+    vcl("snapshot", "create", site.vm, "other")
+    vcl("snapshot", "clone", site.vm, "s", clone := f"{site.vm}-b")
+    vcl("snapshot", "delete", site.vm, "other")
+    assert f"vcl start {clone}" in vcl("snapshot", "delete", site.vm, "s", code=1)
+    assert filled(site.started(clone), 1)
+    vcl("snapshot", "delete", site.vm, "s")
+
+
+@pytest.mark.parametrize("suffix", ["", "-b"], ids=["over the VM", "beside it"])
+def test_a_backup_stays_until_it_is_restored(site, vcl, suffix):
+    id, other, vm = site.kept(ROOT), site.back_up(), site.vm + suffix
+    vcl("backup", "restore", id, "--vm", vm)
+    assert f"vcl start {vm}" in vcl("backup", "prune", other, id, code=1)
+    vcl("backup", "prune", other)
+    assert filled(site.started(vm), 1)
+    vcl("backup", "prune", id)
