@@ -34,25 +34,26 @@ def seed_files(request: StartRequest) -> Mapping[str, str]:
 def meta_data(own: str, known: Mapping[str, str]) -> str:
     """The user's text, after those of these keys that it lacks. One that nothing can stand before (JSON, a
     leading `---`) is left as it is: its guests have cloud-init's own id, and another sets them up anew."""
-    has = _read(own)
+    has = _read(own) or {}
     text = _written({key: value for key, value in known.items() if key not in has}) + own
-    return text if _read(text).keys() == {*known, *has} else own
+    return text if {*(_read(text) or ())} == {*known, *has} else own
 
 
 def for_another_guest(own: str) -> str:
-    """The user's text without an instance id, and such that it gets one."""
-    if meta_data(own, {INSTANCE: "any"}) != own:
+    """The user's text without an instance id, and such that it gets one. What cannot be read stays."""
+    has = _read(own)
+    if has is None or meta_data(own, {INSTANCE: "any"}) != own:
         return own
-    return _written({key: value for key, value in _read(own).items() if key != INSTANCE})
+    return _written({key: value for key, value in has.items() if key != INSTANCE})
 
 
-def _read(text: str) -> dict[str, object]:
-    """As cloud-init does: what is no mapping says nothing."""
+def _read(text: str) -> dict[str, object] | None:
+    """None for what is neither empty nor a mapping: that says nothing to cloud-init."""
     try:
-        found = yaml.safe_load(text)
+        found = yaml.safe_load(text) or {}
     except (yaml.YAMLError, ValueError):
-        return {}
-    return found if isinstance(found, dict) else {}
+        return None
+    return found if isinstance(found, dict) else None
 
 
 def _written(said: dict[str, object]) -> str:

@@ -148,6 +148,7 @@ def test_a_deleted_vm_comes_back_as_the_backup_has_it_with_its_addresses(site, v
     [
         ("instance-id: i-1\n", {}),
         ('{"instance-id": "i-1", "zone": "a"}', {"metaData": "zone: a\n"}),
+        ("zone: [a", {"metaData": "zone: [a"}),
         ("{}", {}),
         ("---\n", {}),
         ("zone: a  # east\n", {"metaData": "zone: a  # east\n"}),
