@@ -313,6 +313,7 @@ def prune(
     """Delete backups, and free the room that no other one needs.
 
     Without any it only frees room, such as that of backups which were given up. Schedules delete their own.
+    Blocks that are less than two days old stay until a later prune: a backup under way may need them.
 
     \b
     Example:
