@@ -55,9 +55,9 @@ def put_back(cluster: SimCluster, backup: object, but: str = "", audits: Invaria
 class People:
     """Three nodes with a file server, and people who save manifests on the first."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, cluster: type[SimCluster] = SimCluster) -> None:
         self.world = world
-        self.cluster = SimCluster(world, ("r1", "r2", "r3"), parse)
+        self.cluster = cluster(world, ("r1", "r2", "r3"), parse)
         self.files = self.cluster.files
         self.cluster.found()
         world.power_on()

@@ -111,10 +111,9 @@ class DiskWork:
         attachments = [_attachment(item) for item in planned]
         refuse_twice(() if runs else attachments)
         identities = set(self.names(vm, name))
-        missing = tuple(p.disk.name for p in planned if not isinstance(p.action, Use))
         for item in planned:
             if isinstance(item.action, Make):
-                if item.template is not None and item.template.held:
+                if item.template is not None and item.template.held and not runs:
                     identities.add(item.template.identity)
             elif not item.disk.read_only:
                 if not runs:
@@ -127,6 +126,9 @@ class DiskWork:
             for p in planned
             if not p.disk.read_only
         }
+        if runs:  # its guest has no UEFI variables that are still to be made
+            planned = [p for p in planned if p.disk in vm.disks or isinstance(p.action, Use)]
+        missing = tuple(p.disk.name for p in planned if not isinstance(p.action, Use))
         if missing:
             held = tuple(sorted(await with_former(self._context, identities)))
             prepared = Prepared(uid=uid, generation=generation, identities=held, missing=missing)

@@ -46,6 +46,8 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
         # Disks that its manifest has got since, or that are to grow, wait for the next start.
         there = tuple(disk for disk in vm.disks if disk.name not in look.prepared.missing)
         look = await disks.look(started, replace(vm, disks=there), runs=True)
+        if not isinstance(job.controller, Adopter):  # only a definition tells what its domainXML brings along
+            has = tuple(sorted({*has, *await holdings(context, job, look)}))
     writers = await clients.sole(job.name, images_in(has), _addresses(context))
     await _mark(context, job, look.definition)
     claim = _claim(context, job, has, (*domain.clients, *writers))
@@ -76,10 +78,11 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
 
 async def holdings(context: NodeContext, job: Job, look: Look) -> tuple[str, ...]:
     """The images that it may write to and the host's devices that it has, as a claim holds them, whatever its
-    manifest says by now; with their names in pools. What only its manifest names may be another guest's."""
+    manifest says by now; with their names in pools. What only its manifest names may be another guest's.
+    Where the controller does not tell, the manifest counts, without the images that are not made."""
     wanted = look.prepared.identities
     if not isinstance(job.controller, Adopter):
-        return wanted
+        return tuple(key for key in wanted if look.images.get(key) != "")
     found = await job.controller.stranger(job.name, timeout=context.deadlines.observe)
     if found is None:
         raise ConflictError(f"the domain {job.name} has ended meanwhile")

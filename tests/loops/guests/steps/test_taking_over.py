@@ -1,0 +1,90 @@
+"""A guest is taken over with what it writes to, also while its manifest asks for disks that are not made."""
+
+from dataclasses import replace
+
+import pytest
+
+from reconciler.resources import keys
+from reconciler.resources.records import Claim, load
+from reconciler.sim.controller import DummyHost, DummyOptions
+from reconciler.sim.guests.lifecycle import DummyLifecycle
+from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.world import World
+from tests.loops.people import ROOT, People, vm
+
+pytestmark = pytest.mark.slow
+
+OWN = "<domain><devices><disk type='file'><source file='/files/old.root.raw'/></disk></devices></domain>"
+COPY = "{name: data, pool: files, source: {clone: {pool: files, image: old.vars}}}"
+EDITS = {
+    "none": vm("db", ROOT, domainXML=OWN),
+    "added": vm("db", ROOT, ROOT.replace("root", "data"), domainXML=OWN),
+    "cloned": vm("db", ROOT, COPY, domainXML=OWN),
+    "grown": vm("db", ROOT.replace("1Gi", "2Gi"), domainXML=OWN),
+    "UEFI": vm("db", ROOT, domainXML=OWN, firmware="uefi"),
+}
+
+
+class Plain(DummyLifecycle):
+    """As of a controller that is no Adopter: it does not tell what a guest writes to."""
+
+    stranger = None
+
+
+class UefiCluster(SimCluster):
+    def _controller(self, ports, host):
+        controller = super()._controller(ports, host)
+        controller.host = DummyHost(host.hypervisor, DummyOptions(nvram_template="/files/old.vars.raw"))
+        return controller
+
+
+class PlainCluster(UefiCluster):
+    def _controller(self, ports, host):
+        controller = super()._controller(ports, host)
+        controller.lifecycle = Plain(host.hypervisor)
+        return controller
+
+
+def forgotten(people, edit):
+    """What `db` holds while it runs, and a store that has never heard of it; all daemons are off."""
+    people.save("old", vm("old", ROOT, ROOT.replace("root", "vars")), wait=10.0)
+    people.delete("old", purge=False)
+    backup = people.world.storage.cluster.backup()
+    people.save("db", EDITS["none"])
+    people.runs("db", "/files/db.root.raw", "/files/old.root.raw")
+    people.world.run_for(3.0)
+    for host in people.cluster.hosts:
+        people.world.node(host).stop()
+    people.world.run_for(3.0)
+    for host in people.cluster.hosts:
+        people.cluster.save(host, "db.yaml", EDITS[edit].encode())
+    return held(people), backup
+
+
+def held(people):
+    claim = people.stored(keys.claim("db"))
+    assert claim is not None, people.status("db")
+    return set(load(Claim, claim).disks)
+
+
+@pytest.mark.parametrize("edit", EDITS)
+@pytest.mark.parametrize("cluster", [UefiCluster, PlainCluster])
+def test_it_holds_again_what_it_held(cluster, edit):
+    with World(seed=3) as world:
+        people = People(world, cluster)
+        before, backup = forgotten(people, edit)
+        people.put_back(backup)
+        assert held(people) == before
+
+
+@pytest.mark.parametrize("edit", EDITS)
+def test_the_definition_goes_that_could_start_a_second_copy(edit):
+    with World(seed=3) as world:
+        people = People(world, UefiCluster)
+        _, backup = forgotten(people, edit)
+        home = people.home("db")
+        (guest,) = (it for it in people.cluster.guests(home) if it.name == "db")
+        people.cluster.put(home, replace(guest, defined=True, node="elsewhere"))
+        people.put_back(backup)
+        (now,) = (it for it in people.cluster.guests(home) if it.name == "db")
+        assert (now.incarnation, now.defined, now.node) == (guest.incarnation, False, home)
