@@ -55,7 +55,7 @@ def _to(
     """Move them when they fit where they go; whether they did."""
     mark, sources = state.mark(), [state.at[vm] for vm in vms]
     reasons: list[str] = []
-    skewed = [state.skewed(vm) for vm in vms] if sources[0] != NOWHERE else []
+    skewed = [state.skewed(vm) for vm in vms] if set(sources) != {NOWHERE} else []
     for vm, source in zip(vms, sources, strict=True):
         if source != NOWHERE:
             state.remove(vm)
@@ -91,7 +91,7 @@ def _allowed(state: State, vm: int, node: int) -> bool:
 
 def _aside(state: State, vms: Sequence[int], goal: Sequence[int], found: list[Change]) -> bool:
     """All wait for each other: one that runs goes somewhere else first, to make way; whether it did."""
-    if state.at[vms[0]] == NOWHERE:
+    if any(state.at[vm] == NOWHERE for vm in vms):
         return False
     item = item_of(state.problem, vms)
     here, there = state.at[vms[0]], goal[vms[0]]
