@@ -130,8 +130,13 @@ def solve(problem: Problem, policy: Policy) -> Plan:
     because = Because(asked_or_moved)
     changes = _late(real, asked, because, ordered(real, state.at, evicted, because.why))
     changes += balance(real, may_move, policy.balancing, len(changes))
+    gone = [vm for vm in stopped if real.at[vm] != problem.at[vm]]
+    steps = _steps(real, changes, gone)
+    if {problem.vms[vm].name for vm in gone} - {vm for step in steps for vm in step.awaits}:
+        # No steps lead to the room that was made: nobody is stopped for nothing.
+        return solve(replace(problem, vms=tuple(replace(vm, preemption=False) for vm in problem.vms)), policy)
     return Plan(
-        steps=_steps(real, changes, stopped),
+        steps=steps,
         refused=_refused(real, [vm for vm in asked if real.at[vm] == NOWHERE] + evicted),
         stays=_stays(real, must_move),
         uneven=(before, uneven(real)),

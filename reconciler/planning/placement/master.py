@@ -328,9 +328,8 @@ def demanded(records: VmRecords) -> VmDemand | None:
 
 def _stays(records: VmRecords, node: str | None) -> bool:
     """Whether it is bound to where it counts, or comes there while it runs."""
-    if records.claim is not None and records.claim.migration is not None:
-        return True
-    return records.binding is not None and (records.binding.node == node or records.migration is not None)
+    migration = records.migration or (records.claim and records.claim.migration)
+    return records.binding is not None and (records.binding.node == node or migration is not None)
 
 
 def _wants(records: VmRecords) -> bool:
@@ -363,6 +362,7 @@ def demand_of(records: VmRecords) -> VmDemand:
         node, fixed = there, f"it is on its way from {claim.node}"
     else:
         fixed = "its deletion is under way" if purging else ""
+    going = _owned(records) and (records.desired.wish is not Wish.RUN or not _stays(records, node))
     failed = records.failed
     if records.home_goes and binding is not None:
         failed = {**failed, binding.node: FailedOn(count=0, why=GOES_DOWN)}
@@ -379,11 +379,11 @@ def demand_of(records: VmRecords) -> VmDemand:
         homes=records.homes,
         failed=failed,
         leaves=node in failed and not _owned(records) and not purging,
-        preemption=records.spec.preemption and not purging,
+        preemption=records.spec.preemption and not (purging or going),
         fixed=fixed,
         bridges=needs.bridges if needs is not None else (),
         networks=needs.networks if needs is not None else (),
         devices=needs.devices if needs is not None else (),
         holds=_holds(claim),
-        going=_owned(records) and (records.desired.wish is not Wish.RUN or not _stays(records, node)),
+        going=going,
     )

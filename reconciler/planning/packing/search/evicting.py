@@ -1,7 +1,7 @@
 """Stopping what runs for what matters more: only for a VM that asks for it, only VMs of lower priority.
 
-Invariants: victims have a lower priority than the VM, and are as few and as low as one node allows; while a
-VM is being stopped on a node whose room will do, no other one is stopped.
+Invariants: victims have a lower priority than the VM, and are as few and as low as one node allows; while
+such a VM is being stopped on a node whose room will do, no other one is stopped.
 """
 
 from __future__ import annotations
