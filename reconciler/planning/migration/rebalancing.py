@@ -107,11 +107,11 @@ def draft(
             told = immovable or why or ("it is paused" if guest.paused else NOT_LIVE)
             if demand.node is not None and not demand.fixed and demand.name in uids:
                 kept[demand.name] = told
-            demand = replace(demand, fixed=demand.fixed or told)
+            demand = replace(demand, fixed=demand.fixed or told, leaves=False)
         demands.append(demand)
     policy = Policy(balancing=Balancing(mode=MODES[scope], held=rest.moved))
     found = plan(nodes, demands, constraints, policy)
-    if any(step.kind is Kind.EVICT for step in found.steps):
+    if any(step.awaits for step in found.steps):
         return Draft(moves=(), kept=kept, uneven=found.uneven)  # whoever is stopped for another: the master's
     moves = [
         RebalanceMove(

@@ -159,7 +159,7 @@ def _to_leave(guest: Guest, way: Way | None) -> VmDemand:
     """What it asks for. Nodes that did not take it as it runs are left out."""
     demand = guest.demand
     if way is None:
-        return replace(demand, fixed=demand.fixed or OTHERS)
+        return replace(demand, fixed=demand.fixed or OTHERS, leaves=False)
     return replace(demand, failed={**demand.failed, **guest.tries.unfit}) if way is Way.MIGRATE else demand
 
 

@@ -5,11 +5,13 @@ from random import Random
 
 import pytest
 
-from reconciler.planning.placement.master import goal, plan_master
+from reconciler.planning.migration.rebalancing import draft
+from reconciler.planning.placement.master import goal, guests_of, plan_master
 from reconciler.planning.placement.placing import FailedOn, NamedConstraint
 from reconciler.resources.codec import decode
 from reconciler.resources.migrations import ClaimMigration, MigrationRecord
 from reconciler.resources.placementconstraint import PlacementConstraintSpec
+from reconciler.resources.rebalancing import RebalanceScope
 from reconciler.resources.records import Claim
 from tests.planning.placement.test_master import BOUND, NODE, RUN, SPEC, STOP, records
 
@@ -160,3 +162,17 @@ def test_the_room_that_preemption_leaves_over_is_given_away_when_it_is_free():
     assert told["small"] == "waits for r1 until large is stopped"
     vms["large"] = followed(vms["large"])
     assert passes(vms) == [("small", "r1"), ("urgent", "r1")]
+
+
+def test_a_drain_does_not_count_on_the_room_that_a_vm_which_failed_has_just_got():
+    nodes = [replace(it, refuses="drained", leaving=True) if it.name == "r2" else it for it in NODES]
+    vms, constraints = crowded(3685)
+    plan = plan_master(list(vms.values()), nodes, constraints)
+    assert [(it.vm, it.node) for it in plan.binds] == [("d", "r3")]
+    assert plan.evictions.moves == ()
+
+
+@pytest.mark.parametrize("vms", [[vm("a", "failed")], [vm("a", "stops", gib=3), urgent("r1")]])
+def test_a_rebalance_leaves_to_the_master_what_has_failed_or_makes_way(vms):
+    for scope in RebalanceScope:
+        assert draft(NODES, guests_of(vms), {}, [], scope).moves == ()
