@@ -99,7 +99,8 @@ class DiskWork:
     async def look(self, record: SpecRecord, vm: VirtualMachineSpec, *, runs: bool = False) -> Look:
         """What the disks need and, when they need nothing, the VM's final definition, with the devices of the
         host that it gets. Changes nothing but what the store knows of clones. `runs`: its guest has them
-        already, so none is refused for what else it is.
+        already, so none is refused for what else it is, and there is a definition: with the images as they
+        are. What is to be made or grown waits for the next start.
 
         Raises DiskError, StartFailed, ControllerError.
         """
@@ -126,8 +127,11 @@ class DiskWork:
             for p in planned
             if not p.disk.read_only
         }
-        if runs:  # its guest has no UEFI variables that are still to be made
-            planned = [p for p in planned if p.disk in vm.disks or isinstance(p.action, Use)]
+        if runs:
+            planned = [
+                replace(p, action=Use(info=p.action.info)) for p in planned if not isinstance(p.action, Make)
+            ]
+            vm = replace(vm, disks=tuple(p.disk for p in planned if p.disk in vm.disks))
         missing = tuple(p.disk.name for p in planned if not isinstance(p.action, Use))
         if missing:
             held = tuple(sorted(await with_former(self._context, identities)))

@@ -272,5 +272,6 @@ class Starts:
         vm, record = context.views.started_with(name, claim.uid) or job.vm, job.record
         if vm is None or record is None:
             raise ConflictError(f"the record of {name} cannot be read")
-        found = images_in(await holdings(context, job, await self._disks.look(record, vm)))
+        look = await self._disks.look(record, vm, runs=True)
+        found = images_in(await holdings(context, job, look))
         return tuple(sorted(set(found) - set(claim.disks)))

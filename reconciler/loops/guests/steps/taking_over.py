@@ -41,13 +41,8 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     # Its mark keeps the generation that it was started with: what has changed since is still to come to it.
     started = replace(record, metadata=replace(record.metadata, generation=domain.generation))
     look = await disks.look(started, vm, runs=True)
+    assert look.definition is not None
     has = await holdings(context, job, look)
-    if look.definition is None:
-        # Disks that its manifest has got since, or that are to grow, wait for the next start.
-        there = tuple(disk for disk in vm.disks if disk.name not in look.prepared.missing)
-        look = await disks.look(started, replace(vm, disks=there), runs=True)
-        if not isinstance(job.controller, Adopter):  # only a definition tells what its domainXML brings along
-            has = tuple(sorted({*has, *await holdings(context, job, look)}))
     writers = await clients.sole(job.name, images_in(has), _addresses(context))
     await _mark(context, job, look.definition)
     claim = _claim(context, job, has, (*domain.clients, *writers))
@@ -127,14 +122,14 @@ def _addresses(context: NodeContext) -> tuple[str, ...]:
     return session.addresses if session is not None else ()
 
 
-async def _mark(context: NodeContext, job: Job, definition: Definition | None) -> None:
+async def _mark(context: NodeContext, job: Job, definition: Definition) -> None:
     """The domain says from now on that it is this cluster's, on this node."""
     domain = job.view.seen.observed
     assert isinstance(domain, Observed)
     marked = (domain.cluster_uid, domain.node) == (context.cluster_uid, context.node)
     if marked and not (domain.persistent or domain.autostart):
         return
-    if isinstance(job.controller, Adopter) and definition is not None:
+    if isinstance(job.controller, Adopter):
         await job.controller.take_over(definition, timeout=context.deadlines.act)
 
 

@@ -10,6 +10,7 @@ from reconciler.sim.controller import DummyHost, DummyOptions
 from reconciler.sim.guests.lifecycle import DummyLifecycle
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
+from tests.loops.disks.test_keeping import upgraded
 from tests.loops.people import ROOT, People, vm
 
 pytestmark = pytest.mark.slow
@@ -88,3 +89,18 @@ def test_the_definition_goes_that_could_start_a_second_copy(edit):
         people.put_back(backup)
         (now,) = (it for it in people.cluster.guests(home) if it.name == "db")
         assert (now.incarnation, now.defined, now.node) == (guest.incarnation, False, home)
+
+
+@pytest.mark.parametrize("edit", EDITS)
+@pytest.mark.parametrize("cluster", [UefiCluster, PlainCluster])
+def test_a_guest_of_schema_2_holds_all_its_images_by_the_names_of_today(cluster, edit):
+    with World(seed=3) as world:
+        people = People(world, cluster)
+        before, _ = forgotten(people, "none")
+        for host in people.cluster.hosts:
+            world.node(host).start()
+        people.save("db", EDITS[edit], wait=20.0)
+        with upgraded(people):
+            assert not before <= held(people)
+        world.run_for(40.0)
+        assert before <= held(people)
