@@ -15,13 +15,14 @@ goals and the formula of balance.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from reconciler.planning.packing.demands import NamedConstraint, NodeView, VmDemand
 from reconciler.planning.packing.problem import NOWHERE, Problem, build
 from reconciler.planning.packing.search.balancing import Balancing, Mode, balance, uneven
+from reconciler.planning.packing.search.filling import items_of
 from reconciler.planning.packing.search.losses import losses
 from reconciler.planning.packing.search.ordering import Change, ordered
 from reconciler.planning.packing.search.placing import place, take_room
@@ -156,6 +157,28 @@ def refusals_of(
     return {}
 
 
+def first_refused(
+    nodes: Sequence[NodeView],
+    vms: Iterable[VmDemand],
+    constraints: Sequence[NamedConstraint],
+    targets: Mapping[str, str],
+) -> tuple[str, Why] | None:
+    """Of VMs that go together (by name: where to) the first that its target would not take, and why not."""
+    moved = [replace(vm, node=targets[vm.name]) if vm.name in targets else vm for vm in vms]
+    for vm, target in targets.items():
+        if why := refusals_of(nodes, moved, constraints, vm).get(target):
+            return vm, why
+    return None
+
+
+def companions(
+    nodes: Iterable[NodeView], vms: Iterable[VmDemand], constraints: Iterable[NamedConstraint]
+) -> list[list[str]]:
+    """The names of these VMs, those that must share a node as one."""
+    problem = build(nodes, vms, constraints)
+    return [[problem.vms[vm].name for vm in item.vms] for item in items_of(problem, range(len(problem.vms)))]
+
+
 def unfit(
     nodes: Iterable[NodeView],
     vms: Iterable[VmDemand],
@@ -280,6 +303,8 @@ __all__ = [
     "Policy",
     "Step",
     "Why",
+    "companions",
+    "first_refused",
     "losses_of",
     "plan",
     "refusals_of",

@@ -9,12 +9,13 @@ has to stay has a reason in words; no guest that a person has paused is shut dow
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import partial
 
 from reconciler.planning.packing.demands import FailedOn, NamedConstraint, NodeView, VmDemand
-from reconciler.planning.packing.plans import Kind, Policy, Step, Why, plan, refusals_of, told
+from reconciler.planning.packing.plans import Kind, Policy, Step, Why, companions, first_refused, plan, told
 from reconciler.resources.virtualmachine import EvictionStrategy
 
 LOOKS = 40_000
@@ -24,6 +25,11 @@ STAYS = "its evictionStrategy is None: it stays until it is stopped"
 PAUSED = "it is paused by `vcl pause`, and a shutdown would lose its memory: resume it, or stop it"
 NEXT = "it waits for its turn"
 OTHERS = "it is moved for no other VM"
+
+LEFT_BEHIND = "~"
+"""Of no VM's name."""
+
+LAST_TO_GO = 2**40
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,22 +116,54 @@ def way_of(guest: Guest) -> tuple[Way | None, str]:
 def plan_evictions(
     nodes: Sequence[NodeView], guests: Sequence[Guest], constraints: Sequence[NamedConstraint]
 ) -> Evictions:
-    """What to begin now, and what waits for what."""
-    found: list[Evictions] = []
-    if any(node.leaving for node in nodes):
-        found.append(_leave(nodes, guests, constraints))
-    if any(node.recalls for node in nodes):
-        found.append(_come_back(nodes, guests, constraints))
-    return Evictions(
-        moves=tuple(move for each in found for move in each.moves),
-        held=tuple(sorted((held for each in found for held in each.held), key=lambda held: held.vm)),
+    """What to begin now, and what waits for what. A drain gets room before a return does; a VM that is asked
+    for both goes straight back, unless a migration of it has failed in that drain."""
+    drained = {node.name for node in nodes if node.leaving}
+    both = {g.demand.name for g in guests if g.demand.node in drained and not g.tries.last}
+    others = {g.demand.name for g in guests if g.demand.node not in drained}
+    moves: list[Move] = []
+    held: list[Held] = []
+    for part in (partial(_come_back, both), _leave, partial(_come_back, others)):
+        found = part(nodes, _on_their_way(guests, moves), constraints)
+        moves += found.moves
+        held += found.held
+    return Evictions(moves=tuple(moves), held=tuple(sorted(held, key=lambda each: each.vm)))
+
+
+def left_on(node: str, vm: VmDemand) -> VmDemand:
+    """What a VM that is on its way still takes up on the node that it leaves."""
+    return VmDemand(
+        name=f"{vm.name}{LEFT_BEHIND}",
+        cpu=vm.cpu,
+        memory=vm.memory,
+        priority=LAST_TO_GO,
+        controller=vm.controller,
+        node=node,
+        fixed="it leaves",
+        going=True,
+        holds=vm.holds,
     )
+
+
+def _on_their_way(guests: Sequence[Guest], moves: Iterable[Move]) -> list[Guest]:
+    """The guests once these moves have begun."""
+    begun = {move.vm: move for move in moves}
+    found: list[Guest] = []
+    for guest in guests:
+        if move := begun.get(guest.demand.name):
+            found.append(Guest(demand=left_on(move.source, guest.demand), strategy=guest.strategy))
+            found.append(replace(guest, demand=replace(guest.demand, node=move.target), leaving=move.source))
+        else:
+            found.append(guest)
+    return found
 
 
 def _leave(
     nodes: Sequence[NodeView], guests: Sequence[Guest], constraints: Sequence[NamedConstraint]
 ) -> Evictions:
     leaving = {node.name for node in nodes if node.leaving}
+    if not leaving:
+        return Evictions()
     there = {g.demand.name: g for g in guests if g.demand.node in leaving and _settled(g)}
     ways = {name: way_of(guest) for name, guest in there.items()}
     held = [_held(there[name], why) for name, (way, why) in ways.items() if way is None]
@@ -207,41 +245,68 @@ class _Turns:
         return found
 
     def _possible(self, some: Sequence[Step]) -> bool:
-        if len(some) > 1:
-            return True
-        (step,) = some
-        refused = refusals_of(self._nodes, self._demands.values(), self._constraints, step.vm)
-        return step.target not in refused
+        targets = {step.vm: step.target or "" for step in some}
+        return not first_refused(self._nodes, self._demands.values(), self._constraints, targets)
 
 
 def _come_back(
-    nodes: Sequence[NodeView], guests: Sequence[Guest], constraints: Sequence[NamedConstraint]
+    among: Collection[str],
+    nodes: Sequence[NodeView],
+    guests: Sequence[Guest],
+    constraints: Sequence[NamedConstraint],
 ) -> Evictions:
     """To nodes that take VMs again; what finds no room there stays where it is."""
-    demands = {guest.demand.name: guest.demand for guest in guests}
-    coming = Counter(g.demand.node for g in guests if g.leaving is not None and g.demand.node)
     moves: list[Move] = []
     held: list[Held] = []
-    wanted = {vm: node for node in nodes if not node.refuses for vm in node.recalls}
-    ranked = sorted(guests, key=lambda guest: (-guest.demand.priority, guest.demand.name))
-    for guest in (guest for guest in ranked if guest.demand.name in wanted and _settled(guest)):
-        name, source, node = guest.demand.name, guest.demand.node, wanted[guest.demand.name]
-        home = node.name
-        if source is None or source == home:
+    coming, going = Counter(g.demand.node for g in guests if g.leaving is not None), _under_way(guests)
+    for home, some in _recalled(nodes, [g for g in guests if g.demand.name in among], constraints):
+        ways = {guest.demand.name: way_of(guest) for guest in some}
+        held += [Held(vm=vm, node=home.name, reason=why) for vm, (way, why) in ways.items() if way is None]
+        sources = {guest.demand.name: guest.demand.node or "" for guest in some}
+        reason = f"it left {home.name} for a drain"
+        together = [
+            Move(vm=vm, source=sources[vm], target=home.name, way=way, reason=reason)
+            for vm, (way, _) in ways.items()
+            if way is not None
+        ]
+        drained = (node for node in nodes if node.leaving and node.name in sources.values())
+        busy = coming[home.name] >= home.parallel or any(going[n.name] >= n.parallel for n in drained)
+        if why := NEXT if busy else _no_way_back(nodes, _on_their_way(guests, moves), constraints, together):
+            held += [Held(vm=move.vm, node=home.name, reason=why) for move in together]
             continue
-        way, why = way_of(guest)
-        if way is None or coming[home] >= node.parallel:
-            held.append(Held(vm=name, node=home, reason=why or NEXT))
-            continue
-        refused = refusals_of(nodes, demands.values(), constraints, name)
-        if home in refused:
-            held.append(Held(vm=name, node=home, reason=f"it cannot go back: {refused[home].words}"))
-            continue
-        coming[home] += 1
-        demands[name] = replace(guest.demand, node=home)
-        reason = f"it left {home} for a drain"
-        moves.append(Move(vm=name, source=source, target=home, way=way, reason=reason))
+        moves += together
+        coming[home.name] += len(together)
+        going.update(move.source for move in together)
     return Evictions(moves=tuple(moves), held=tuple(held))
+
+
+def _recalled(
+    nodes: Sequence[NodeView], guests: Sequence[Guest], constraints: Sequence[NamedConstraint]
+) -> list[tuple[NodeView, list[Guest]]]:
+    """Who is to come back where, the important first; those that must share a node as one."""
+    homes = {vm: node.name for node in nodes if not node.refuses for vm in node.recalls}
+    found: list[tuple[NodeView, list[Guest]]] = []
+    for home in (node for node in nodes if node.recalls):
+        mine = (g for g in guests if homes.get(g.demand.name) == home.name and _settled(g))
+        away = {g.demand.name: g for g in mine if g.demand.node not in (None, home.name)}
+        groups = companions(nodes, (guest.demand for guest in away.values()), constraints)
+        found += [(home, [away[vm] for vm in group]) for group in groups]
+    return sorted(found, key=lambda each: min((-g.demand.priority, g.demand.name) for g in each[1]))
+
+
+def _no_way_back(
+    nodes: Sequence[NodeView],
+    guests: Sequence[Guest],
+    constraints: Sequence[NamedConstraint],
+    moves: Sequence[Move],
+) -> str:
+    """Why these moves cannot be made together; empty when they can."""
+    refused = first_refused(nodes, (g.demand for g in guests), constraints, {m.vm: m.target for m in moves})
+    if refused is None:
+        return ""
+    vm, why = refused
+    who = f"{' and '.join(move.vm for move in moves)} go together; {vm}: " if len(moves) > 1 else ""
+    return f"it cannot go back: {who}{why.words}"
 
 
 def _settled(guest: Guest) -> bool:

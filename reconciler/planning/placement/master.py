@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from reconciler.planning.packing.plans import unfit
 from reconciler.planning.placement.desired import Desired, Wish, consumes, runs
-from reconciler.planning.placement.eviction import Evictions, Guest, Tries, plan_evictions
+from reconciler.planning.placement.eviction import Evictions, Guest, Tries, left_on, plan_evictions
 from reconciler.planning.placement.needs import outdated
 from reconciler.planning.placement.placing import FailedOn, NamedConstraint, NodeView, VmDemand, place
 from reconciler.resources.devices import HELD
@@ -298,26 +298,7 @@ def left_behind(records: VmRecords) -> list[VmDemand]:
     """What a VM that is on its way still takes up on the node that it leaves."""
     if not moving(records) or records.claim is None:
         return []
-    cpu, memory = _size(records)
-    return [
-        VmDemand(
-            name=f"{records.metadata.name}{LEFT_BEHIND}",
-            cpu=cpu,
-            memory=memory,
-            priority=LAST_TO_GO,
-            controller=records.spec.controller,
-            node=records.claim.node,
-            fixed="it leaves",
-            going=True,
-            holds=_holds(records.claim),
-        )
-    ]
-
-
-LEFT_BEHIND = "~"
-"""Of no VM's name."""
-
-LAST_TO_GO = 2**40
+    return [left_on(records.claim.node, demand_of(records))]
 
 
 def demanded(records: VmRecords) -> VmDemand | None:

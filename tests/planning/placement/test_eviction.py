@@ -25,6 +25,7 @@ from reconciler.planning.power.node_intents import InForce
 from reconciler.resources.infrastructure import NodeSpec
 from reconciler.resources.status import DrainWait, NodeMasterStatus
 from reconciler.resources.virtualmachine import EvictionStrategy
+from tests.planning.packing.test_plans import rule
 
 GIB = 2**30
 R1, R2, R3 = (NodeView(name=name, cpu=32, memory=8 * GIB) for name in ("r1", "r2", "r3"))
@@ -160,6 +161,52 @@ def test_those_that_went_come_back_when_there_is_room() -> None:
 def test_nothing_comes_back_to_a_node_that_takes_nothing() -> None:
     closed = replace(R1, recalls=frozenset({"a"}), refuses="not ready")
     assert plan_evictions([closed, R2], [guest("a", "r2")], []) == Evictions()
+
+
+def calls(node, *vms):
+    return replace(node, recalls=frozenset(vms))
+
+
+def goes(nodes, guests, *rules):
+    return [(move.vm, move.target) for move in plan_evictions(nodes, guests, rules).moves]
+
+
+@pytest.mark.parametrize("home", ["r2", "r3"])
+def test_who_is_called_back_from_a_drained_node_goes_once_and_straight_back(home):
+    nodes = [DRAINED, *(calls(node, "a") if node.name == home else node for node in (R2, R3))]
+    assert goes(nodes, [guest("a")]) == [("a", home)]
+
+
+def test_a_return_that_fails_does_not_hold_up_the_drain():
+    tries = Tries(last="it failed", unfit={"r2": FailedOn(count=1, why="its CPU has no avx2")})
+    tried = replace(guest("a", strategy=LIVE), tries=tries)
+    assert goes([DRAINED, calls(R2, "a"), R3], [tried]) == [("a", "r3")]
+
+
+def test_returns_count_among_those_that_leave_a_drained_node_at_once():
+    nodes = [replace(DRAINED, parallel=1), calls(R2, "b", "c"), R3]
+    found = plan_evictions(nodes, [guest(name) for name in "abc"], [])
+    assert [move.vm for move in found.moves] == ["b"]
+
+
+def test_a_drain_gets_room_before_a_return():
+    assert goes([DRAINED, calls(R2, "b"), R3], [guest("a", gib=5), guest("b", "r3", 5)]) == [("a", "r2")]
+
+
+def test_a_return_waits_for_the_room_that_another_one_frees():
+    nodes = [R1, calls(R2, "b"), calls(R3, "a")]
+    assert goes(nodes, [guest("a", "r2", 5), guest("b", "r1", 5)]) == [("a", "r3")]
+
+
+def test_those_that_must_share_a_node_come_back_together_or_not_at_all():
+    together = rule("Affinity", vms={"names": ["a", "b"]})
+    nodes, a, b = [calls(replace(R1, parallel=1), "a", "b"), R2], guest("a", "r2", 2), guest("b", "r2", 2)
+    assert goes(nodes, [a, b], together) == [("a", "r1"), ("b", "r1")]
+    assert goes(nodes, [a, replace(b, paused=True)], together) == []
+    why = "it cannot go back: a and b go together; a: memory 1Gi short (1Gi free)"
+    assert plan_evictions(nodes, [a, b, guest("other", gib=5)], [together]) == Evictions(
+        held=tuple(Held(vm=name, node="r1", reason=why) for name in "ab")
+    )
 
 
 def record(asked: InForce, before: NodeMasterStatus | None, *guests: Guest) -> NodeMasterStatus | None:
