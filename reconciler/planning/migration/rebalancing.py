@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from reconciler.planning.packing.demands import NamedConstraint, NodeView
-from reconciler.planning.packing.plans import Balancing, Kind, Mode, Policy, plan, refusals_of
+from reconciler.planning.packing.plans import Balancing, Kind, Mode, Policy, first_refused, plan
 from reconciler.planning.placement.eviction import Guest, Way, way_of
 from reconciler.planning.wall import later
 from reconciler.resources.codec import encode
@@ -187,6 +187,9 @@ def advance(
     """(the record as it is now, the moves to begin). `migrations`: by id."""
     moves: list[RebalanceMove] = []
     for move in record.moves:
+        if any(each.vm == move.vm and each.state is not MoveState.DONE for each in moves):
+            moves.append(move)  # where the VM is says nothing of this move before its earlier one is made
+            continue
         after, problem = _look(move, places.get(move.vm), migrations.get(move.migration))
         if problem:
             ended = replace(record, moves=(*moves, *record.moves[len(moves) :]))
@@ -239,16 +242,9 @@ def outdated(
     """Why these moves, which are made together, are not possible any more; empty when they are. VMs that
     were placed, and rules that were made, since the plan are not in it."""
     targets = {move.vm: move.target for move in moves}
-    demands = [
-        each.demand
-        if each.leaving is not None
-        else replace(each.demand, node=targets.get(each.demand.name, each.demand.node))
-        for each in guests
-    ]
-    for move in moves:
-        why = refusals_of(nodes, demands, constraints, move.vm).get(move.target)
-        if why is not None:
-            return f"node {move.target} does not take {move.vm} any more: {why.words}"
+    if refused := first_refused(nodes, (each.demand for each in guests), constraints, targets):
+        vm, why = refused
+        return f"node {targets[vm]} does not take {vm} any more: {why.words}"
     return ""
 
 
@@ -259,11 +255,11 @@ def superseded(record: RebalanceRecord, why: str, now: str) -> RebalanceRecord:
 
 def begun(record: RebalanceRecord, moves: Iterable[RebalanceMove], ids: Mapping[str, str]) -> RebalanceRecord:
     """With these moves under way; `ids`: by VM, the migration."""
-    names = {move.vm for move in moves}
+    now = set(moves)
     return replace(
         record,
         moves=tuple(
-            replace(move, state=MoveState.MOVING, migration=ids[move.vm]) if move.vm in names else move
+            replace(move, state=MoveState.MOVING, migration=ids[move.vm]) if move in now else move
             for move in record.moves
         ),
     )

@@ -99,6 +99,16 @@ def test_nothing_begins_while_anything_is_not_well(weather: Weather, told: str) 
     assert obstacle(FINE) == ""
 
 
+@pytest.mark.parametrize("end", ["r3", "r1"])
+def test_a_vm_that_has_two_moves_makes_one_after_the_other(end):
+    run = replace(RUN, moves=(move("a", 1), move("a", 2, source="r2", target=end)))
+    for here, there in (("r1", "r2"), ("r2", end)):
+        run, due = advance(run, at(here, "a"), {}, FINE, NOW)
+        assert [each.target for each in due] == [there]
+        run = begun(run, due, {"a": f"to-{there}"})
+    assert advance(run, at(end, "a"), {}, FINE, NOW)[0].phase is RebalancePhase.SUCCEEDED
+
+
 def test_what_is_under_way_is_waited_for_in_any_weather() -> None:
     both = {"m-a": migration("a", MigrationPhase.RUNNING), "m-b": migration("b", MigrationPhase.RUNNING)}
     after, due = advance(MOVING, at("r1", "a", "b", "c"), both, Weather(fenced=("r3",)), NOW)

@@ -13,6 +13,8 @@ from reconciler.planning.packing.problem import NOWHERE
 from reconciler.planning.packing.search.filling import holds, item_of, items_of
 from reconciler.planning.packing.state import State
 
+MAKES_WAY = "for the time being, to make way"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
@@ -44,6 +46,7 @@ def ordered(
         if len(blocked) == len(waiting):
             one = next((vms for vms in blocked if _aside(state, vms, goal, found)), None)
             if one is None:
+                _take_back(state, found)
                 break
         waiting = blocked
     return found
@@ -105,5 +108,14 @@ def _aside(state: State, vms: Sequence[int], goal: Sequence[int], found: list[Ch
     return bool(nodes) and _to(state, vms, [nodes[0]] * len(vms), found, _makes_way)
 
 
+def _take_back(state: State, found: list[Change]) -> None:
+    """Who has made way for nobody stays where it was, if it may: else each plan would move it anew."""
+    while found and found[-1].reason == MAKES_WAY:
+        last = [change for change in found if change.turn == found[-1].turn]
+        if not _to(state, [each.vm for each in last], [each.source for each in last], [], _makes_way):
+            return
+        del found[-len(last) :]
+
+
 def _makes_way(state: State, vm: int, node: int) -> str:
-    return "for the time being, to make way"
+    return MAKES_WAY
