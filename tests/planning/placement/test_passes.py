@@ -40,6 +40,16 @@ def vm(name, state, here="r1", there="r2", gib=2, **spec):
     )
 
 
+def named(*vms):
+    return {it.metadata.name: it for it in vms}
+
+
+def cluster(*vms, **rules):
+    """`rules`: by type of constraint the names of its VMs, a letter each."""
+    specs = (decode(PlacementConstraintSpec, {"type": it, "vms": {"names": [*rules[it]]}}) for it in rules)
+    return named(*vms), [NamedConstraint(name=spec.type.value, spec=spec) for spec in specs]
+
+
 def crowded(seed):
     random = Random(seed)
     names = "abcdefgh"[: random.randint(3, 8)]
@@ -56,8 +66,7 @@ def crowded(seed):
         for name in names
     }
     kinds = random.sample(("Spread", "Affinity", "AntiAffinity"), random.randrange(3))
-    specs = ({"type": kind, "vms": {"names": random.sample(names, random.randint(2, 3))}} for kind in kinds)
-    return vms, [NamedConstraint(name=it["type"], spec=decode(PlacementConstraintSpec, it)) for it in specs]
+    return cluster(*vms.values(), **{kind: random.sample(names, random.randint(2, 3)) for kind in kinds})
 
 
 def passes(vms, constraints=()):
@@ -93,8 +102,8 @@ def followed(it):
     return replace(it, claim=Claim(node=node, uid=uid), binding=bound(name, node), migration=None)
 
 
-def play(seed):
-    vms, constraints = crowded(seed)
+def play(vms, constraints):
+    vms = dict(vms)
     for _ in range(PASSES):
         passes(vms, constraints)
         before, vms = vms, {name: followed(it) for name, it in vms.items()}
@@ -108,25 +117,61 @@ def play(seed):
 def test_random_clusters(first):
     for seed in range(first, first + 500):
         print("seed", seed)
-        play(seed)
+        play(*crowded(seed))
 
 
 RARE = {
-    "who is kept waiting keeps the room that it has": 20384,
-    "a VM that is nowhere makes way with its companion": 19037,
-    "a VM that is being stopped has preemption itself": 33052,
-    "no steps lead to the room that preemption has made": 53168,
-    "a VM that was to be stopped stays after all": 92664,
+    "who is kept waiting keeps the room that it has": cluster(
+        vm("a", "runs", "r2", gib=3, priority=1, preemption=True, node_selector={"node": "r2"}),
+        vm("b", "waits", gib=1, priority=2),
+        vm("c", "failed", "r1", gib=1, priority=2, preemption=True),
+        vm("d", "failed", "r2", gib=1, preemption=True),
+        vm("e", "waits", priority=2),
+        vm("f", "waits", priority=2, preemption=True),
+        vm("g", "asked", "r1", "r3", priority=1, preemption=True),
+        Spread="dcb",
+    ),
+    "a VM that is nowhere makes way with its companion": cluster(
+        vm("a", "migrates", "r3", "r1"),
+        vm("b", "failed", "r2", gib=1),
+        vm("c", "waits", gib=3, priority=1),
+        vm("d", "waits", priority=1, preemption=True),
+        vm("e", "asked", "r3", "r1", gib=1, preemption=True, node_selector={"node": "r1"}),
+        vm("f", "failed", "r3", gib=1),
+        vm("g", "failed", "r1", gib=1, node_selector={"node": "r3"}),
+        Affinity="bda",
+    ),
+    "a VM that is being stopped has preemption itself": cluster(
+        vm("a", "asked", "r3", "r1", priority=1, preemption=True),
+        vm("b", "waits", gib=1, priority=2, preemption=True),
+        vm("c", "failed", "r1", priority=2, preemption=True),
+        vm("d", "asked", "r1", "r3", priority=1, preemption=True, node_selector={"node": "r2"}),
+        vm("e", "waits"),
+        vm("f", "moves", "r1", "r3", gib=1, priority=2, preemption=True),
+        Affinity="fb",
+    ),
+    "no steps lead to the room that preemption has made": cluster(
+        vm("a", "failed", "r2", priority=1),
+        vm("b", "runs", "r2", gib=3, node_selector={"node": "r1"}),
+        vm("c", "waits", gib=1, priority=1, preemption=True),
+        vm("d", "waits", gib=1, preemption=True),
+        vm("e", "runs", "r3", gib=3, priority=1),
+        vm("f", "failed", "r1", priority=1),
+        vm("g", "failed", "r3", gib=3, priority=1, preemption=True),
+        Affinity="cae",
+    ),
+    "a VM that was to be stopped stays after all": cluster(
+        vm("a", "moves", "r2", "r1", gib=3, priority=1, preemption=True),
+        vm("b", "waits", priority=2, preemption=True, node_selector={"node": "r1"}),
+        vm("c", "failed", "r3", preemption=True),
+        vm("d", "failed", "r2", gib=1, priority=2, preemption=True),
+    ),
 }
 
 
 @pytest.mark.parametrize("case", RARE)
 def test_rare_clusters(case):
-    play(RARE[case])
-
-
-def named(*vms):
-    return {it.metadata.name: it for it in vms}
+    play(*RARE[case])
 
 
 def urgent(node, gib=2):
@@ -166,7 +211,17 @@ def test_the_room_that_preemption_leaves_over_is_given_away_when_it_is_free():
 
 def test_a_drain_does_not_count_on_the_room_that_a_vm_which_failed_has_just_got():
     nodes = [replace(it, refuses="drained", leaving=True) if it.name == "r2" else it for it in NODES]
-    vms, constraints = crowded(3685)
+    vms, constraints = cluster(
+        vm("a", "runs", "r1", gib=1, preemption=True, node_selector={"node": "r3"}),
+        vm("b", "failed", "r3", priority=1),
+        vm("c", "runs", "r2", priority=1),
+        vm("d", "failed", "r2", gib=1, priority=1),
+        vm("e", "stops", "r1", priority=2),
+        vm("f", "runs", "r2", gib=3, preemption=True),
+        vm("g", "waits", gib=3, priority=1),
+        Spread="fg",
+        AntiAffinity="dgc",
+    )
     plan = plan_master(list(vms.values()), nodes, constraints)
     assert [(it.vm, it.node) for it in plan.binds] == [("d", "r3")]
     assert plan.evictions.moves == ()
