@@ -10,9 +10,12 @@ from dataclasses import replace
 import pytest
 
 from reconciler.resources import keys
+from reconciler.resources.errors import ControllerUnavailable
 from reconciler.resources.places import BaseRecord, DiskPlace
 from reconciler.resources.records import Claim, SchemaRecord, VolumeRecord, dump, load
 from reconciler.resources.transactions import Put, Txn
+from reconciler.sim.guests.lifecycle import DummyLifecycle
+from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from tests.loops.disks.test_accidents import IMAGE
 from tests.loops.people import ROOT, People, pool, vm
@@ -24,9 +27,9 @@ CLONE = "{name: root, pool: files, format: qcow2, source: {image: golden}}"
 
 
 @pytest.fixture
-def people() -> Iterator[People]:
+def people(request) -> Iterator[People]:
     with World(seed=5) as world:
-        yield People(world)
+        yield People(world, getattr(request, "param", SimCluster))
 
 
 def made_by_28f96f8(people: People) -> None:
@@ -133,6 +136,21 @@ def test_a_guest_of_an_older_version_keeps_its_image_from_one_that_reaches_it_by
     people.runs("twin", "/files/web.root.raw")
 
 
+class Mute(DummyLifecycle):
+    async def stranger(self, name, *, timeout):
+        raise ControllerUnavailable("it does not answer")
+
+
+class MuteCluster(SimCluster):
+    """Its nodes do not learn what a guest writes to, so that claims keep the names of schema 2."""
+
+    def _controller(self, ports, host):
+        controller = super()._controller(ports, host)
+        controller.lifecycle = Mute(host.hypervisor)
+        return controller
+
+
+@pytest.mark.parametrize("people", [SimCluster, MuteCluster], indirect=True)
 def test_nothing_is_built_on_what_a_guest_of_an_older_version_writes(people: People) -> None:
     people.save("golden", vm("golden", ROOT))
     people.runs("golden", "/files/golden.root.raw")
