@@ -291,7 +291,9 @@ class Master:
             for move in evictions.moves
             if move.way is Way.MIGRATE and (move.vm, move.source, move.target) in self._resting
         ]
-        held = [Held(vm=m.vm, node=m.source, reason=self._again(m.vm)) for m in resting]
+        held = [
+            Held(vm=m.vm, node=it, reason=self._again(m.vm)) for m in resting for it in (m.source, m.target)
+        ]
         return Evictions(
             moves=tuple(move for move in evictions.moves if move not in resting),
             held=tuple(sorted((*evictions.held, *held), key=lambda each: each.vm)),

@@ -154,23 +154,27 @@ def cannot_migrate(
 
 
 def _tries(views: Views, last: MigrationRecord | None, claim: Claim | None) -> Tries:
-    """How its live migrations have failed in the drain that its node is in."""
-    if last is None or claim is None or last.phase is not MigrationPhase.FAILED or not last.drain:
+    """How its live migrations have failed in the drain that its node is in; outside of one only when."""
+    if last is None or claim is None or last.phase is not MigrationPhase.FAILED:
         return Tries()
     here = (last.drain, claim.uid, claim.node)
-    if here != (views.node_in_force(claim.node).drain, last.uid, last.source):
+    if here != (views.node_in_force(claim.node).drain or "", last.uid, last.source):
         return Tries()
+    failed = [
+        each
+        for each in views.records(keys.MIGRATIONS, MigrationRecord).values()
+        if (each.drain, each.uid, each.source) == here and each.phase is MigrationPhase.FAILED
+    ]
+    ended = dict(sorted((each.target, each.finished) for each in failed))
+    if not last.drain:
+        return Tries(ended=ended)
     unfit = {
         each.target: FailedOn(count=1, why=each.message)
-        for each in views.records(keys.MIGRATIONS, MigrationRecord).values()
-        if (each.drain, each.uid, each.source) == here
-        and each.phase is MigrationPhase.FAILED
-        and each.retry
-        and each.began
-        and not (each.outdated or _copied(views, each))
+        for each in failed
+        if each.retry and each.began and not (each.outdated or _copied(views, each))
     }
     words = f"its live migration to {last.target} failed: {last.message}"
-    return Tries(last=words, vain=not last.retry, unfit=unfit)
+    return Tries(last=words, ended=ended, vain=not last.retry, unfit=unfit)
 
 
 def _copied(views: Views, record: MigrationRecord) -> bool:

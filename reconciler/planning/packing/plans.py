@@ -163,11 +163,16 @@ def first_refused(
     constraints: Sequence[NamedConstraint],
     targets: Mapping[str, str],
 ) -> tuple[str, Why] | None:
-    """Of VMs that go together (by name: where to) the first that its target would not take, and why not."""
+    """Of VMs that go together (by name: where to) the first that its target would not take, and why not.
+    All leave, then they arrive one by one: two that arrive at once would satisfy each other's Affinity."""
     moved = [replace(vm, node=targets[vm.name]) if vm.name in targets else vm for vm in vms]
-    for vm, target in targets.items():
-        if why := refusals_of(nodes, moved, constraints, vm).get(target):
-            return vm, why
+    state = State(build(nodes, moved, constraints))
+    placed = {each.name: vm for vm, each in enumerate(state.problem.vms) if state.at[vm] != NOWHERE}
+    arrivals = {name: state.remove(placed[name]) for name in targets if name in placed}
+    for name, node in arrivals.items():
+        if why := refusal(state, placed[name], node):
+            return name, why
+        state.add(placed[name], node)
     return None
 
 

@@ -2,8 +2,9 @@
 
 Each VM goes as its `evictionStrategy` says: by live migration, or shut down in order and started elsewhere.
 Invariants: a VM leaves only for a node that takes it now, so that it is away no longer than a restart takes;
-no more than the node's `parallel` leave it, or come back, at the same time, the more important first; what
-has to stay has a reason in words; no guest that a person has paused is shut down: its memory would be lost.
+none begins to leave a node, or to come back, while its `parallel` do (those that must share a node begin as
+one); what has to stay has a reason in words; no guest that a person has paused is shut down: its memory would
+be lost.
 """
 
 from __future__ import annotations
@@ -35,9 +36,11 @@ LAST_TO_GO = 2**40
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tries:
     """How its live migrations have failed in the drain that the VM's node is in. `last`: the last one, in
-    words; `vain`: that speaks against all others too; `unfit`: the nodes that did not take it."""
+    words; `vain`: that speaks against all others too; `unfit`: the nodes that did not take it. `ended`:
+    by target, when the last one to it failed; also outside of a drain."""
 
     last: str = ""
+    ended: Mapping[str, str] = field(default_factory=dict)
     vain: bool = False
     unfit: Mapping[str, FailedOn] = field(default_factory=dict)
 
@@ -175,7 +178,7 @@ def _leave(
         return _leave(nodes, [_whatever(g) if g.demand.name in nowhere else g for g in guests], constraints)
     steps = [step for step in found.steps if step.kind is Kind.MOVE and step.vm in going]
     turns = _Turns(nodes, {demand.name: demand for demand in demands}, constraints)
-    begun = turns.begun(steps, _under_way(guests))
+    begun = turns.begun(steps, there, _under_way(guests))
     moves = [
         Move(
             vm=step.vm,
@@ -206,6 +209,13 @@ def _whatever(guest: Guest) -> Guest:
     return replace(guest, tries=replace(guest.tries, vain=True, unfit={}))
 
 
+def _rank(ways: Sequence[tuple[Guest, str]]) -> tuple[str, int]:
+    """Of VMs that go as one, each with its target: the important first. A migration that has failed goes to
+    the end of the queue, or it might take every turn."""
+    failed = (guest.tries.ended.get(to, "") for guest, to in ways if way_of(guest)[0] is Way.MIGRATE)
+    return max(failed, default=""), -max(guest.demand.priority for guest, _ in ways)
+
+
 class _Turns:
     """Which of a plan's steps are begun. The plan's order is one in which they are possible; out of it a step
     is begun only when its target takes it as things are. VMs that must share a node go together."""
@@ -221,14 +231,16 @@ class _Turns:
         self._demands = demands
         self._constraints = constraints
 
-    def begun(self, steps: Sequence[Step], under_way: Counter[str]) -> list[Step]:
-        """The important first."""
+    def begun(
+        self, steps: Sequence[Step], guests: Mapping[str, Guest], under_way: Counter[str]
+    ) -> list[Step]:
+        """In the order of their ranks."""
         turns: dict[int, list[Step]] = {}
         for step in steps:
             turns.setdefault(step.turn, []).append(step)
 
-        def rank(turn: int) -> tuple[int, int]:
-            return (-max(self._demands[step.vm].priority for step in turns[turn]), turn)
+        def rank(turn: int) -> tuple[str, int, int]:
+            return *_rank([(guests[step.vm], step.target or "") for step in turns[turn]]), turn
 
         found: list[Step] = []
         left = set(turns)
@@ -283,7 +295,7 @@ def _come_back(
 def _recalled(
     nodes: Sequence[NodeView], guests: Sequence[Guest], constraints: Sequence[NamedConstraint]
 ) -> list[tuple[NodeView, list[Guest]]]:
-    """Who is to come back where, the important first; those that must share a node as one."""
+    """Who is to come back where, by rank; those that must share a node as one."""
     homes = {vm: node.name for node in nodes if not node.refuses for vm in node.recalls}
     found: list[tuple[NodeView, list[Guest]]] = []
     for home in (node for node in nodes if node.recalls):
@@ -291,7 +303,8 @@ def _recalled(
         away = {g.demand.name: g for g in mine if g.demand.node not in (None, home.name)}
         groups = companions(nodes, (guest.demand for guest in away.values()), constraints)
         found += [(home, [away[vm] for vm in group]) for group in groups]
-    return sorted(found, key=lambda each: min((-g.demand.priority, g.demand.name) for g in each[1]))
+    found.sort(key=lambda each: min(guest.demand.name for guest in each[1]))
+    return sorted(found, key=lambda each: _rank([(guest, each[0].name) for guest in each[1]]))
 
 
 def _no_way_back(

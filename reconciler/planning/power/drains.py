@@ -31,11 +31,8 @@ def drain_status(
     if before is None:
         return None
     away = _still_away(name, before.away, guests) if asked.bring_back else ()
-    back = tuple(
-        DrainWait(vm=held.vm, reason=held.reason)
-        for held in evictions.held
-        if held.node == name and held.vm in away
-    )
+    why = {held.vm: held.reason for held in evictions.held if held.node == name}
+    back = tuple(DrainWait(vm=vm, reason=reason) for vm, reason in why.items() if vm in away)
     return replace(
         before,
         finished=before.finished or now,

@@ -408,6 +408,24 @@ def test_a_guest_that_no_node_can_run_says_why_it_stays(site: Site) -> None:
     assert started(site) == runs
 
 
+@pytest.mark.parametrize("back", [False, True])
+def test_guests_whose_migrations_fail_leave_their_turns_to_the_others(site: Site, back: bool) -> None:
+    for node in ("r1", "r2"):
+        site.ask("r1", NodeVerb.CORDON, node)
+    site.run(*"abcd", evictionStrategy="LiveMigrate", priority="9")
+    site.run("last", evictionStrategy="Stop")
+    site.ask("r1", NodeVerb.UNCORDON, "r2")
+    if back:
+        site.ask("r1", NodeVerb.DRAIN, "r3")
+        site.world.run_until(lambda: site.drain("r3").get("phase") == "Drained", 60.0, "r3 is empty")
+    site.cluster.wire.unfit.update(dict.fromkeys(NODES, "its CPU has no avx2"))
+    site.ask("r1", NodeVerb.UNCORDON if back else NodeVerb.DRAIN, "r3", bring_back=back)
+    site.world.run_until(lambda: site.owner("last") == ("r3" if back else "r2"), 300.0, "it has moved")
+    site.world.run_for(10.0)
+    waiting = site.drain("r3")["waiting"]
+    assert [each["vm"] for each in waiting if each["reason"].endswith("is tried again soon")] == [*"abcd"]
+
+
 APART = b"""\
 apiVersion: vcl/v1
 kind: PlacementConstraint

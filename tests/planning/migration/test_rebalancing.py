@@ -257,6 +257,13 @@ def test_a_rule_that_came_after_the_plan_counts() -> None:
     assert "r2 does not take a any more" in outdated(ROOMY, now, (apart,), TO_R2)
 
 
+def test_two_do_not_leave_a_third_that_has_joined_them_after_the_plan() -> None:
+    spec = decode(PlacementConstraintSpec, {"type": "Affinity", "vms": {"names": [*"abc"]}})
+    rules, now = [NamedConstraint(name="together", spec=spec)], [sized(name, "r1", 1) for name in "abc"]
+    assert outdated(ROOMY, now[:2], rules, (*TO_R2, move("b", 1))) == ""
+    assert "(together)" in outdated(ROOMY, now, rules, (*TO_R2, move("b", 1)))
+
+
 def test_moves_of_one_turn_are_judged_together() -> None:
     now = (sized("a", "r1", 6), sized("b", "r2", 6))
     assert outdated(ROOMY, now, (), (*TO_R2, move("b", 1, source="r2", target="r1"))) == ""

@@ -189,6 +189,23 @@ def test_returns_count_among_those_that_leave_a_drained_node_at_once():
     assert [move.vm for move in found.moves] == ["b"]
 
 
+@pytest.mark.parametrize("pair", [(DRAINED, R2), (R1, calls(R2, "a", "b"))], ids=["drain", "return"])
+@pytest.mark.parametrize(
+    ("strategy", "of_a", "of_b", "first"),
+    [
+        (LIVE, {"r2": "12:00"}, {}, "b"),
+        (LIVE, {"r2": "12:00"}, {"r2": "11:00"}, "b"),
+        (LIVE, {"r2": "12:00"}, {"r2": "13:00"}, "a"),
+        (LIVE, {"r3": "12:00"}, {}, "a"),
+        (EvictionStrategy.STOP, {"r2": "12:00"}, {}, "a"),
+    ],
+)
+def test_only_the_same_migration_again_goes_to_the_end_of_the_queue(pair, strategy, of_a, of_b, first):
+    a = replace(guest("a", strategy=strategy, priority=9), tries=Tries(ended=of_a))
+    b = replace(guest("b", strategy=LIVE), tries=Tries(ended=of_b))
+    assert goes([replace(node, parallel=1) for node in pair], [a, b]) == [(first, "r2")]
+
+
 def test_a_drain_gets_room_before_a_return():
     assert goes([DRAINED, calls(R2, "b"), R3], [guest("a", gib=5), guest("b", "r3", 5)]) == [("a", "r2")]
 
@@ -203,10 +220,16 @@ def test_those_that_must_share_a_node_come_back_together_or_not_at_all():
     nodes, a, b = [calls(replace(R1, parallel=1), "a", "b"), R2], guest("a", "r2", 2), guest("b", "r2", 2)
     assert goes(nodes, [a, b], together) == [("a", "r1"), ("b", "r1")]
     assert goes(nodes, [a, replace(b, paused=True)], together) == []
-    why = "it cannot go back: a and b go together; a: memory 1Gi short (1Gi free)"
+    why = "it cannot go back: a and b go together; b: memory 1Gi short (1Gi free)"
     assert plan_evictions(nodes, [a, b, guest("other", gib=5)], [together]) == Evictions(
         held=tuple(Held(vm=name, node="r1", reason=why) for name in "ab")
     )
+
+
+def test_two_do_not_come_back_without_a_third_that_has_joined_them():
+    together, nodes = rule("Affinity", vms={"names": [*"abc"]}), [calls(R1, "a", "b"), R2]
+    assert goes(nodes, [guest(name, "r2") for name in "abc"], together) == []
+    assert len(goes(nodes, [guest("a", "r2"), guest("b", "r2"), guest("c")], together)) == 2
 
 
 def record(asked: InForce, before: NodeMasterStatus | None, *guests: Guest) -> NodeMasterStatus | None:

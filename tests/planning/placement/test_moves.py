@@ -47,7 +47,20 @@ class Site:
             self.vms[name] = after[name]
         return bool(due)
 
-    def check(self, moves):
+    def together(self):
+        """Whether those that must share a node do, once all have arrived."""
+        names = {vm for it in self.constraints if it.name == "Affinity" for vm in it.spec.vms.names}
+        demands = [it.demand for it in guests_of([self.vms[name] for name in names])]
+        return len({it.node for it in demands if it.node and not it.going}) < 2
+
+    def begin(self, moves, restarted=()):
+        together = self.together()
+        for it in moves:
+            if it.vm in restarted:
+                self.bind(it.vm, it.target)
+            else:
+                self.migrate(it)
+        assert self.together() or not together, "companions are parted"
         assert len({it.vm for it in moves}) == len(moves), "a VM is sent two ways"
         for it in moves:
             assert taken(self.vms, it.target) <= self.nodes[it.target].memory, "room is given twice"
@@ -62,12 +75,7 @@ class Site:
             for name, node in now.items():
                 self.bind(name, node)
             moves = [it for it in plan.evictions.moves if it.vm not in now]
-            for it in moves:
-                if it.way is Way.MIGRATE:
-                    self.migrate(it)
-                else:
-                    self.bind(it.vm, it.target)
-            self.check(moves)
+            self.begin(moves, {it.vm for it in moves if it.way is Way.RESTART})
             if not (self.follow() or now):
                 return
         raise AssertionError("VMs are moved for ever")
@@ -85,9 +93,7 @@ class Site:
             run, moves = advance(run, self.places(), {}, Weather(), "now")
             assert not outdated(nodes, guests_of(list(self.vms.values())), self.constraints, moves)
             run = begun(run, moves, {it.vm: it.vm for it in moves})
-            for it in moves:
-                self.migrate(it)
-            self.check(moves)
+            self.begin(moves)
             while self.follow():
                 pass
         assert run.phase is RebalancePhase.SUCCEEDED, run.message
