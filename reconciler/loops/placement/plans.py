@@ -119,14 +119,16 @@ class Plans:
         self._require_nodes(now, {name})
         nodes = [suppose_node(node, Supposed(drained=frozenset({name}))) for node in now.nodes]
         all_of_them = max(1, len(now.vms))
+        here = {each.name for vm in now.vms if (each := demanded(vm)) and each.node == name}
         only = [
-            replace(node, leaving=node.name == name, recalls=frozenset(), parallel=all_of_them)
+            replace(node, leaving=node.name == name, recalls=node.recalls & here, parallel=all_of_them)
             for node in nodes
         ]
         tries = self._foretold(now, name)
         vms = [replace(vm, tries=tries.get(vm.metadata.name, vm.tries)) for vm in now.vms]
         async with self._one:
-            return without_vain(await asyncio.to_thread(evictions_of, vms, only, now.constraints, {}), tries)
+            found = await asyncio.to_thread(evictions_of, vms, only, now.constraints, {})
+        return without_vain(replace(found, held=tuple(it for it in found.held if it.node == name)), tries)
 
     def _foretold(self, now: Situation, node: str) -> Mapping[str, Tries]:
         """Of the VMs on the node those whose CPU keeps them from others."""

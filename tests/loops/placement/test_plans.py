@@ -15,8 +15,16 @@ from reconciler.ports.manifests import ApplyInput
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, InvalidInput, NotFound
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import STORE_SCHEMA, Binding, Claim, ClaimPhase, SchemaRecord, dump
-from reconciler.resources.status import NodeStatus
+from reconciler.resources.records import (
+    STORE_SCHEMA,
+    Binding,
+    Claim,
+    ClaimPhase,
+    NodeIntent,
+    SchemaRecord,
+    dump,
+)
+from reconciler.resources.status import NodeMasterStatus, NodeStatus
 from reconciler.sim.store import MemoryStore
 from reconciler.testing.manifests import ManifestWorld, together, vm
 
@@ -164,6 +172,20 @@ async def test_a_drain_is_foreseen_as_it_will_be(desk: Desk) -> None:
     assert [(move.vm, move.target, move.way) for move in found.moves] == [("web", "r2", Way.RESTART)]
     with pytest.raises(NotFound, match="node 'r9' not found"):
         await desk.plans.drain("r9")
+
+
+@pytest.mark.parametrize(("gib", "target"), [(1, "r3"), (3, "r2")])
+async def test_who_is_called_back_is_foreseen_to_go_there_if_it_fits(desk, gib, target):
+    await desk.report("r3")
+    desk.files["more.yaml"] = together(vm("db", memory=f"{gib}Gi"), vm("other", memory="64Mi"))
+    await desk.look()
+    await desk.run("db", "r3")
+    await desk.run("other", "r2")
+    await desk.put(keys.intent(Kind.NODE, "r3"), dump(NodeIntent(bring_back=True)))
+    away = NodeMasterStatus(uid="r3", drain="id", started="then", away=("other", "web"))
+    await desk.put(keys.master_status(Kind.NODE, "r3"), dump(away))
+    found = await desk.plans.drain("r1")
+    assert ([(move.vm, move.target) for move in found.moves], found.held) == ([("web", target)], ())
 
 
 async def test_a_cpu_that_the_others_lack_is_foreseen(desk: Desk) -> None:
