@@ -128,7 +128,7 @@ class Plans:
         vms = [replace(vm, tries=tries.get(vm.metadata.name, vm.tries)) for vm in now.vms]
         async with self._one:
             found = await asyncio.to_thread(evictions_of, vms, only, now.constraints, {})
-        return without_vain(replace(found, held=tuple(it for it in found.held if it.node == name)), tries)
+        return without_vain(replace(found, held=found.held_at(name)), tries)
 
     def _foretold(self, now: Situation, node: str) -> Mapping[str, Tries]:
         """Of the VMs on the node those whose CPU keeps them from others."""

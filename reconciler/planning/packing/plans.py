@@ -165,6 +165,8 @@ def first_refused(
 ) -> tuple[str, Why] | None:
     """Of VMs that go together (by name: where to) the first that its target would not take, and why not.
     All leave, then they arrive one by one: two that arrive at once would satisfy each other's Affinity."""
+    if not targets:
+        return None
     moved = [replace(vm, node=targets[vm.name]) if vm.name in targets else vm for vm in vms]
     state = State(build(nodes, moved, constraints))
     placed = {each.name: vm for vm, each in enumerate(state.problem.vms) if state.at[vm] != NOWHERE}

@@ -98,6 +98,10 @@ class Evictions:
     moves: tuple[Move, ...] = ()
     held: tuple[Held, ...] = ()
 
+    def held_at(self, node: str) -> tuple[Held, ...]:
+        """Those that should leave this node, or come back to it."""
+        return tuple(each for each in self.held if each.node == node)
+
 
 def way_of(guest: Guest) -> tuple[Way | None, str]:
     """How it leaves its node, or None and why it does not."""

@@ -31,7 +31,7 @@ def drain_status(
     if before is None:
         return None
     away = _still_away(name, before.away, guests) if asked.bring_back else ()
-    why = {held.vm: held.reason for held in evictions.held if held.node == name}
+    why = {held.vm: held.reason for held in evictions.held_at(name)}
     back = tuple(DrainWait(vm=vm, reason=reason) for vm, reason in why.items() if vm in away)
     return replace(
         before,
@@ -67,7 +67,7 @@ def _going_on(
     if before is None or before.drain != id or before.cancelled:
         earlier = before.away if before is not None else ()
         before = NodeMasterStatus(uid=name, drain=id, started=now, away=earlier)
-    why = {held.vm: held.reason for held in evictions.held if held.node == name}
+    why = {held.vm: held.reason for held in evictions.held_at(name)}
     begun = {move.vm: move for move in evictions.moves if move.source == name}
     later = f"it cannot leave yet: node {name} {absent}" if absent else NEXT
     waiting = []
