@@ -15,11 +15,11 @@ from reconciler.loops.manifests.reader import ManifestReader
 from reconciler.loops.placement.input import read_nodes, read_vms, records_of
 from reconciler.loops.store.views import Views
 from reconciler.planning.manifests.values import Manifest, ObjectKey
-from reconciler.planning.migration.cpus import cpu_of, foretold, without_vain
+from reconciler.planning.migration.cpus import cpu_of, foreseen_drain, foretold
 from reconciler.planning.migration.rebalancing import Draft, draft
 from reconciler.planning.placement.eviction import Evictions, Tries
 from reconciler.planning.placement.headroom import Cluster, Headroom, headroom
-from reconciler.planning.placement.master import VmRecords, demand_of, demanded, evictions_of, guests_of
+from reconciler.planning.placement.master import VmRecords, demand_of, demanded, guests_of
 from reconciler.planning.placement.placing import NamedConstraint, VmDemand
 from reconciler.planning.placement.prospect import (
     Prospect,
@@ -118,17 +118,9 @@ class Plans:
         now = await self._situation(_Edits())
         self._require_nodes(now, {name})
         nodes = [suppose_node(node, Supposed(drained=frozenset({name}))) for node in now.nodes]
-        all_of_them = max(1, len(now.vms))
-        here = {each.name for vm in now.vms if (each := demanded(vm)) and each.node == name}
-        only = [
-            replace(node, leaving=node.name == name, recalls=node.recalls & here, parallel=all_of_them)
-            for node in nodes
-        ]
         tries = self._foretold(now, name)
-        vms = [replace(vm, tries=tries.get(vm.metadata.name, vm.tries)) for vm in now.vms]
         async with self._one:
-            found = await asyncio.to_thread(evictions_of, vms, only, now.constraints, {})
-        return without_vain(replace(found, held=found.held_at(name)), tries)
+            return await asyncio.to_thread(foreseen_drain, name, nodes, now.vms, now.constraints, tries)
 
     def _foretold(self, now: Situation, node: str) -> Mapping[str, Tries]:
         """Of the VMs on the node those whose CPU keeps them from others."""

@@ -6,10 +6,12 @@ Nothing is decided by it: whether a guest migrates is known when both hosts have
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
-from reconciler.planning.packing.demands import FailedOn
-from reconciler.planning.placement.eviction import Evictions, Held, Tries, Way
+from reconciler.planning.packing.demands import FailedOn, NamedConstraint, NodeView
+from reconciler.planning.placement.eviction import Evictions, Held, Tries, Way, plan_evictions, way_of
+from reconciler.planning.placement.master import VmRecords, guests_of
 from reconciler.resources.records import Pin
 from reconciler.resources.status import NodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
@@ -51,15 +53,34 @@ def foretold(cpu: str, nodes: Mapping[str, NodeStatus]) -> Tries:
     )
 
 
-def without_vain(found: Evictions, tries: Mapping[str, Tries]) -> Evictions:
-    """Who may do nothing but migrate is tried there, too: in vain, so it stays."""
-    vain = [
-        move
-        for move in found.moves
-        if move.way is Way.MIGRATE and move.vm in tries and move.target in tries[move.vm].unfit
+def foreseen_drain(
+    name: str,
+    nodes: Sequence[NodeView],
+    vms: Sequence[VmRecords],
+    constraints: Sequence[NamedConstraint],
+    failing: Mapping[str, Tries],
+) -> Evictions:
+    """How the drain of this node ends, all turns at once; `failing`: what is foretold of its VMs."""
+    guests = {guest.demand.name: guest for guest in guests_of(vms)}
+    here = {vm for vm, guest in guests.items() if guest.demand.node == name}
+    tries = {vm: each for vm, each in failing.items() if vm in here and way_of(guests[vm])[0] is Way.MIGRATE}
+    for vm, each in tries.items():
+        # The way home is tried first, and given up only once a migration has failed.
+        barred = any(vm in node.recalls for node in nodes if node.name in each.unfit)
+        last = each.last if barred else guests[vm].tries.last
+        guests[vm] = replace(guests[vm], tries=replace(each, last=last))
+    only = [
+        replace(node, leaving=node.name == name, recalls=node.recalls & here, parallel=max(1, len(vms)))
+        for node in nodes
     ]
-    held = [Held(vm=move.vm, node=move.source, reason=tries[move.vm].last) for move in vain]
-    return Evictions(
-        moves=tuple(move for move in found.moves if move not in vain),
-        held=tuple(sorted((*found.held, *held), key=lambda each: each.vm)),
-    )
+    found = plan_evictions(only, list(guests.values()), constraints)
+    moves, held = [], list(found.held_at(name))
+    for move in found.moves:
+        told = tries.get(move.vm)
+        if told and move.way is Way.RESTART:
+            moves.append(replace(move, note=told.last))
+        elif told and move.target in told.unfit:  # who may only migrate is tried there too, in vain
+            held.append(Held(vm=move.vm, node=name, reason=told.last))
+        else:
+            moves.append(move)
+    return Evictions(moves=tuple(moves), held=tuple(sorted(held, key=lambda each: each.vm)))

@@ -66,6 +66,11 @@ class Desk(ManifestWorld):
         claim = Claim(node=node, uid=uid, phase=ClaimPhase.RUNNING)
         await self.put(keys.claim(name), dump(claim))
 
+    async def recall(self, node, *away):
+        await self.put(keys.intent(Kind.NODE, node), dump(NodeIntent(bring_back=True)))
+        status = NodeMasterStatus(uid=node, drain="id", started="then", away=away)
+        await self.put(keys.master_status(Kind.NODE, node), dump(status))
+
 
 @pytest.fixture
 async def desk() -> AsyncIterator[Desk]:
@@ -181,9 +186,7 @@ async def test_who_is_called_back_is_foreseen_to_go_there_if_it_fits(desk, gib, 
     await desk.look()
     await desk.run("db", "r3")
     await desk.run("other", "r2")
-    await desk.put(keys.intent(Kind.NODE, "r3"), dump(NodeIntent(bring_back=True)))
-    away = NodeMasterStatus(uid="r3", drain="id", started="then", away=("other", "web"))
-    await desk.put(keys.master_status(Kind.NODE, "r3"), dump(away))
+    await desk.recall("r3", "other", "web")
     found = await desk.plans.drain("r1")
     assert ([(move.vm, move.target) for move in found.moves], found.held) == ([("web", target)], ())
 
@@ -201,3 +204,25 @@ async def test_a_cpu_that_the_others_lack_is_foreseen(desk: Desk) -> None:
     found = await desk.plans.drain("r1")
     assert found.moves == ()
     assert [each.reason for each in found.held] == ["it cannot migrate: r2 lacks what its CPU has"]
+
+
+@pytest.mark.parametrize(
+    ("strategy", "lacking", "foreseen"),
+    [
+        ("LiveMigrate", "r4", ("r3", Way.MIGRATE, "")),
+        ("LiveMigrate", "r3 r4", ("r2", Way.MIGRATE, "")),
+        ("Stop", "r3 r4", ("r3", Way.RESTART, "")),
+    ],
+)
+async def test_a_cpu_keeps_a_vm_from_home_only_if_it_migrates_there(desk, strategy, lacking, foreseen):
+    await desk.put(keys.SCHEMA, dump(SchemaRecord(version=STORE_SCHEMA)))
+    await desk.report("r1", processor="sse avx", migrates=("libvirt",))
+    for node in ("r3", "r4"):
+        await desk.report(node, lacks=(cpu_id("sse avx"),) if node in lacking else ())
+    desk.files["web.yaml"] = vm("web", memory="2Gi", extra=f"  evictionStrategy: {strategy}\n")
+    desk.files["db.yaml"] = vm("db", memory="1Gi")
+    await desk.look()
+    await desk.run("db", "r3")
+    await desk.recall("r3", "web")
+    (move,) = (await desk.plans.drain("r1")).moves
+    assert (move.target, move.way, move.note) == foreseen
