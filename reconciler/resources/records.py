@@ -267,7 +267,8 @@ class Claim:
     `former_disks`: the `disks` of a run that may go on on another host.
     `controller`: who has, or is to have, the domain, whatever the spec says by now.
     `migration`: it is the claim of two nodes while one is under way. `plugging`: a disk comes or goes.
-    `cut_short`: this run is told to end, and is to go on elsewhere or later: no end of the guest's own.
+    `cut_short`: this run is told to end, and may go on elsewhere or later: no end of the guest's own. An
+    emptied claim keeps it for a guest that may have moved.
     `stilled`: the guest's file systems were told to stand still for a snapshot, and may do so yet.
     `machine`: the machine id of the owner's host, empty in records of versions that did not note it: what
     another machine of the same name says of the domain is no proof (SAFETY rule 24).

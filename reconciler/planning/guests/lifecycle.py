@@ -205,11 +205,9 @@ def _present(view: VmView, domain: Observed) -> Decision:
         # First it holds what it writes to. If that fails, its claim goes on with the images that it has.
         return Decision(step=Step.ADOPT, phase=Phase.RUNNING, message="its record is of an earlier run")
     if not view.runs_here:
-        if is_interrupted(view) and not (claim.cut_short or never_ran(domain) or view.here.unlearnt):
-            return _cut_short(view.stop_reason)
-        return _stop(view, domain, view.stop_reason)
+        return _stop(view, domain, claim, view.stop_reason)
     if view.wanted.intent.restart and view.wanted.intent.restart != claim.restart and not never_ran(domain):
-        return _stop(view, domain, "restart asked for")
+        return _stop(view, domain, claim, "restart asked for")
     if domain.phase is DomainPhase.STOPPING:
         return wait(Phase.STOPPING, "the guest is shutting down", view.now + STOP_POLL)
     if never_ran(domain):
@@ -332,13 +330,13 @@ def is_interrupted(view: VmView) -> bool:
     return leaves(view) or (view.wanted.desired is not None and view.wanted.desired.passing)
 
 
-def _left_by_migration(domain: Observed, claim: Claim | None) -> bool:
+def _left_by_migration(domain: Observed, claim: Claim) -> bool:
     """Whether the hypervisor suspended it for a migration that is none of vcl's, or that vcl has not settled:
     the guest may run elsewhere, so it is never resumed here (SAFETY rule 17)."""
-    return domain.pause_reason is PauseReason.MIGRATION and not (claim is not None and claim.paused)
+    return domain.pause_reason is PauseReason.MIGRATION and not claim.paused
 
 
-def _stop(view: VmView, domain: Observed, why: str) -> Decision:
+def _stop(view: VmView, domain: Observed, claim: Claim, why: str) -> Decision:
     """Ask the guest, then, after its grace period, end it."""
     if view.wanted.desired is None:
         # A record that cannot be read says nothing: the guest goes on.
@@ -347,9 +345,14 @@ def _stop(view: VmView, domain: Observed, why: str) -> Decision:
     force = view.wanted.desired.force or (view.wanted.intent.force and why == "restart asked for")
     deleting = view.wanted.desired.wish is Wish.DELETED
     phase = Phase.TERMINATING if deleting else Phase.STOPPING
-    if force or never_ran(domain) or view.wanted.grace <= 0:
+    at_once = force or view.wanted.grace <= 0
+    # An end by force is not taken for a poweroff, and no run follows a deletion: neither waits for the store.
+    mistakable = is_interrupted(view) or not (at_once or deleting)
+    if mistakable and not (claim.cut_short or never_ran(domain) or view.here.unlearnt):
+        return _cut_short(why)
+    if at_once or never_ran(domain):
         return _destroy(phase, why)
-    if _left_by_migration(domain, view.claim):
+    if _left_by_migration(domain, claim):
         return _destroy(phase, f"{why}; a migration outside vcl left the guest paused, so it cannot be asked")
     if memory.stop_since is None:
         if domain.phase is DomainPhase.PAUSED and domain.pause_reason is not PauseReason.IO_ERROR:

@@ -11,7 +11,7 @@ from reconciler.resources.records import Claim, ClaimPhase
 
 
 def is_cut_short(view: VmView, claim: Claim) -> bool:
-    """Whether vcl has told this run to end, for a reason that passes."""
+    """Whether vcl has told this run to end, for a reason that may pass."""
     return claim.cut_short or view.seen.cut_short
 
 
@@ -27,6 +27,7 @@ def emptied(view: VmView, claim: Claim, exit: str | None, *, told: bool) -> Clai
         uid=claim.uid,
         former_clients=tuple(sorted(lingering)),
         former_disks=claim.disks if exit in MAY_GO_ON else (),
+        cut_short=exit in MAY_GO_ON and is_cut_short(view, claim),
         generation=claim.generation,
         start=claim.start if over else None,
         restart=claim.restart,

@@ -172,6 +172,7 @@ def nobodys(
         uid=claim.uid,
         former_clients=_lingering(claim.former_clients, claim.clients, seen),
         former_disks=claim.disks if exit else (),
+        cut_short=exit is not None and claim.cut_short,
         exit=str(exit) if exit else None,
         generation=claim.generation,
         restart=claim.restart,

@@ -10,6 +10,7 @@ from reconciler.planning.guests.intents import Verb
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources.domains import ExitReason
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, end
+from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.expect import running
 from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm
 from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, virtual_machine
@@ -36,9 +37,13 @@ class Db:
         (self.first,) = (guest for guest in self.cluster.guests(self.home) if guest.name == "db")
         self.suffer(GuestFaults(shutdown_delay=SLOW))
 
-    def save(self, strategy: str = "") -> None:
+    def save(self, strategy: str = "", on: str = "r1") -> None:
         text = virtual_machine("db", runStrategy=strategy or self.strategy, note=f"at {self.world.now}")
-        self.cluster.save("r1", "db.yaml", text + b"  evictionStrategy: Stop\n")
+        self.cluster.save(on, "db.yaml", text + b"  evictionStrategy: Stop\n")
+
+    def wish(self, what: Verb | str, on: str) -> None:
+        """A verb, or another runStrategy."""
+        ask_of_vm(self.cluster, on, what, "db") if isinstance(what, Verb) else self.save(what, on)
 
     def suffer(self, faults: GuestFaults) -> None:
         self.cluster.hosts[self.home].suffer(Faults(guests={ALL: faults}))
@@ -77,6 +82,45 @@ def test_it_runs_again_when_the_reason_is_over(site: Site, strategy: str, reason
     site.world.node(db.home).start()
     site.world.run_for(lasts)
     reason(db, False)
+    site.world.run_until(db.runs_anew, 60.0, "it runs again")
+
+
+@pytest.mark.parametrize("away", [1.0, 2 * SLOW], ids=["while it powers off", "afterwards"])
+@pytest.mark.parametrize(
+    ("strategy", "first", "then"),
+    [
+        ("Always", Verb.STOP, "RerunOnFailure"),
+        ("Always", Verb.RESTART, "RerunOnFailure"),
+        ("RerunOnFailure", "Halted", "RerunOnFailure"),
+        ("RerunOnFailure", Verb.STOP, Verb.START),
+        ("Manual", Verb.STOP, Verb.START),
+        ("Manual", Verb.RESTART, Verb.RETRY),
+    ],
+)
+def test_a_new_daemon_knows_that_it_was_asked(site: Site, strategy, first, then, away) -> None:
+    db = Db(site, strategy)
+    other = next(node for node in site.cluster.nodes if node != db.home)
+    db.wish(first, other)
+    site.world.run_until(db.is_asked, 30.0, "it is asked")
+    site.world.node(db.home).stop()
+    db.wish(then, other)
+    site.world.run_for(away)
+    site.world.node(db.home).start()
+    site.world.run_until(db.runs_anew, 60.0, "it runs again")
+    assert not site.world.log.said("ended by itself")
+
+
+def test_so_does_a_node_that_a_person_moves_it_to_meanwhile(site: Site) -> None:
+    db = Db(site, "RerunOnFailure")
+    other = next(node for node in site.cluster.nodes if node != db.home)
+    db.suffer(GuestFaults(shutdown_delay=5 * SLOW))
+    db.save("Halted")
+    site.world.run_until(db.is_asked, 30.0, "it is asked")
+    db.save()
+    site.world.run_for(1.0)
+    by_hand.migrate(site.cluster, "db", other)
+    site.world.run_until(lambda: site.claim("db").node == other, 30.0, "it is taken over")
+    site.world.run_until(lambda: not running(site.cluster, "db"), 60.0, "it powers off")
     site.world.run_until(db.runs_anew, 60.0, "it runs again")
 
 

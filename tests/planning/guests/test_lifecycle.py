@@ -21,6 +21,7 @@ STOP = Desired(wish=Wish.STOP, reason="stopped by `vcl stop`")
 DELETED = Desired(wish=Wish.DELETED, reason="its manifest was deleted")
 BOUND = Binding(node="r1", uid="u1", epoch=1, bound="")
 MINE = Claim(node="r1", uid="u1", phase=ClaimPhase.RUNNING, clients=("pid:1:1",), generation=1)
+TOLD = replace(MINE, cut_short=True)
 READY = Memory(prepared=Prepared(uid="u1", generation=1))
 
 
@@ -66,7 +67,7 @@ def test_a_run_that_a_shutdown_has_told_to_end_is_marked_once_also_after_the_sta
     for words in ("the cluster is shut down", ""):
         told = view(claim=MINE, observed=domain(), shut_down=words, cut_short=True)
         assert decide(told).step is Step.CUT_SHORT
-        assert decide(replace(told, claim=replace(MINE, cut_short=True))).step is Step.WAIT
+        assert decide(replace(told, claim=TOLD)).step is Step.WAIT
         assert decide(but(told, observed=FRESH)).step is not Step.CUT_SHORT
 
 
@@ -244,7 +245,8 @@ def test_a_run_begins_only_when_the_master_has_judged_what_it_needs_now() -> Non
 
 
 def test_a_stop_asks_first_and_ends_after_the_grace_period() -> None:
-    asked = view(desired=STOP, claim=MINE, observed=domain(), grace=10.0)
+    asked = view(desired=STOP, claim=TOLD, observed=domain(), grace=10.0)
+    assert decide(replace(asked, claim=MINE)).step is Step.CUT_SHORT
     assert decide(asked).step is Step.SHUTDOWN
     waiting = decide(replace(asked, memory=Memory(stop_since=95.0, stop_asked=95.0)))
     assert waiting.step is Step.WAIT
@@ -253,7 +255,7 @@ def test_a_stop_asks_first_and_ends_after_the_grace_period() -> None:
 
 
 def test_a_guest_that_did_not_hear_the_power_button_is_asked_again() -> None:
-    asked = view(desired=STOP, claim=MINE, observed=domain(), grace=60.0)
+    asked = view(desired=STOP, claim=TOLD, observed=domain(), grace=60.0)
     assert decide(replace(asked, memory=Memory(stop_since=80.0, stop_asked=95.0))).step is Step.WAIT
     assert decide(replace(asked, memory=Memory(stop_since=80.0, stop_asked=90.0))).step is Step.SHUTDOWN
 
@@ -308,7 +310,8 @@ def test_a_domain_whose_image_somebody_else_opened_meanwhile_never_runs() -> Non
 
 def test_a_restart_stops_the_run_that_does_not_carry_its_id() -> None:
     wanted = Intent(restart="id1")
-    assert decide(view(claim=MINE, observed=domain(), intent=wanted)).step is Step.SHUTDOWN
+    assert decide(view(claim=MINE, observed=domain(), intent=wanted)).step is Step.CUT_SHORT
+    assert decide(view(claim=TOLD, observed=domain(), intent=wanted)).step is Step.SHUTDOWN
     honoured = replace(MINE, restart="id1")
     assert decide(view(claim=honoured, observed=domain(), intent=wanted)).step is Step.WAIT
 
@@ -497,6 +500,9 @@ class World:
         self.claim = replace(self.claim, paused=True)
         self.domain = replace(self.domain, phase=DomainPhase.PAUSED, pause_reason=PauseReason.USER)
 
+    def _do_cutshort(self) -> None:
+        self.claim = replace(self.claim, cut_short=True)
+
     def _do_shutdown(self) -> None:
         since = self.now if self.memory.stop_since is None else self.memory.stop_since
         self.memory = replace(self.memory, stop_since=since, stop_asked=self.now)
@@ -621,7 +627,7 @@ def test_a_stop_resumes_what_a_migration_suspended_only_when_vcl_has_settled_it(
     settled: bool, expected: Step
 ) -> None:
     suspended = domain(DomainPhase.PAUSED, pause_reason=PauseReason.MIGRATION)
-    stopping = view(claim=replace(MINE, paused=settled), observed=suspended, desired=STOP)
+    stopping = view(claim=replace(TOLD, paused=settled), observed=suspended, desired=STOP)
     assert decide(stopping).step is expected
 
 

@@ -233,8 +233,10 @@ def test_what_is_paused_although_the_source_has_not_called_is_another_migrations
 )
 def test_a_guest_that_neither_host_has_may_go_on_on_a_third(said, ends, exit) -> None:
     facts = at(MigrationPhase.RESOLVING, side("r1", A, **said), side("r2", A))
-    claim = next_step(replace(facts, record=replace(facts.record, ends=ends))).claim
+    told = replace(facts.claim, cut_short=True)
+    claim = next_step(replace(facts, claim=told, record=replace(facts.record, ends=ends))).claim
     assert (claim.node, claim.exit, claim.former_disks) == ("", exit, HELD.disks if exit else ())
+    assert claim.cut_short is bool(exit)
 
 
 def test_nobody_is_asked_about_the_copy_that_was_ended_for_an_older_store() -> None:

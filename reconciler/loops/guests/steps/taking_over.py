@@ -110,6 +110,7 @@ def _claim(context: NodeContext, job: Job, disks: tuple[str, ...], clients: Iter
         restart=intent.restart,
         reset=intent.reset,
         resume=intent.resume,
+        cut_short=former is not None and former.uid == domain.uid and former.cut_short,
         stilled=bool(domain.agent_connected) and not asks(former),  # the record that said so may be lost
         controller=job.vm.controller,
         claimed=context.clock.wall(),
