@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from reconciler.planning.placement.desired import Wish
 from reconciler.resources.errors import ConflictError
-from reconciler.resources.records import Intent
+from reconciler.resources.records import Claim, Intent
 from reconciler.resources.virtualmachine import RunStrategy
 
 
@@ -75,6 +75,16 @@ def apply_verb(request: VerbRequest, target: Target, intent: Intent) -> Intent:
 def is_empty(intent: Intent) -> bool:
     """Whether the record asks for nothing, so that its key can go."""
     return replace(intent, requested="", run_strategy=None) == Intent()
+
+
+def honoured(intent: Intent, former: Claim | None) -> Intent:
+    """The requests that a guest which is taken over is done with; `former`: its claim, if that is no older
+    store's. Where no claim tells, all are: a reset too many is worse than one that must be asked again."""
+    if former is None or not (former.node or former.current):
+        return intent
+    # The start that comes with a restart is for the run after this one.
+    start = intent.start if intent.restart in (None, former.restart) else None
+    return replace(intent, start=start, restart=former.restart, reset=former.reset, resume=former.resume)
 
 
 def _changed(request: VerbRequest, target: Target, intent: Intent) -> Intent:

@@ -23,6 +23,7 @@ def emptied(view: VmView, claim: Claim, exit: str | None, *, told: bool) -> Clai
     asked = ran and (told or not over or not view.runs_here)
     # A local process is proven gone with its domain; a network client may linger (SAFETY rule 8).
     lingering = {c for c in (*claim.former_clients, *claim.clients) if is_network_client(c)}
+    current = ran and exit in MAY_GO_ON and not view.seen.dated
     return Claim(
         uid=claim.uid,
         former_clients=tuple(sorted(lingering)),
@@ -31,6 +32,9 @@ def emptied(view: VmView, claim: Claim, exit: str | None, *, told: bool) -> Clai
         generation=claim.generation,
         start=claim.start if over else None,
         restart=claim.restart,
+        reset=claim.reset if current else None,
+        resume=claim.resume if current else None,
+        current=current,
         exit=None if asked and exit == ExitReason.SHUTDOWN else exit,
         purged=claim.purged,
     )

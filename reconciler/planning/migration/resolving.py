@@ -178,6 +178,7 @@ def nobodys(
         restart=claim.restart,
         reset=claim.reset,
         resume=claim.resume,
+        current=exit is not None,
         controller=claim.controller,
     )
 

@@ -15,7 +15,9 @@ from reconciler.loops.disks.identities import identity_of, with_former
 from reconciler.loops.disks.preparing import DiskWork, Look
 from reconciler.loops.guests.steps.claims import Job, commit_claim, disk_claims, held_by
 from reconciler.loops.host.context import NodeContext
+from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.planning.guests.adopting import as_it_runs
+from reconciler.planning.guests.intents import honoured
 from reconciler.planning.guests.whereabouts import asks
 from reconciler.ports.controller import Adopter
 from reconciler.resources import keys
@@ -89,9 +91,12 @@ async def holdings(context: NodeContext, job: Job, look: Look) -> tuple[str, ...
 
 
 def _claim(context: NodeContext, job: Job, disks: tuple[str, ...], clients: Iterable[str]) -> Claim:
-    domain, former, intent = job.view.seen.observed, job.view.claim, job.view.wanted.intent
+    domain, former = job.view.seen.observed, job.view.claim
     assert isinstance(domain, Observed)
     assert job.vm is not None
+    own = former if former is not None and former.uid == domain.uid else None
+    dated = of_older_store(context.views, keys.claim(job.name))
+    intent = honoured(job.view.wanted.intent, None if dated else own)
     now = tuple(dict.fromkeys(clients))
     before = (*former.former_clients, *former.clients) if former is not None else ()
     return Claim(
@@ -110,7 +115,7 @@ def _claim(context: NodeContext, job: Job, disks: tuple[str, ...], clients: Iter
         restart=intent.restart,
         reset=intent.reset,
         resume=intent.resume,
-        cut_short=former is not None and former.uid == domain.uid and former.cut_short,
+        cut_short=own is not None and own.cut_short,
         stilled=bool(domain.agent_connected) and not asks(former),  # the record that said so may be lost
         controller=job.vm.controller,
         claimed=context.clock.wall(),
