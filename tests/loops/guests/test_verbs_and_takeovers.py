@@ -130,5 +130,7 @@ def test_nor_for_an_older_store_in_which_it_is_still_to_do(world, verb, has_left
         db.leave()
     db.arrive()
     booted = db.booted()
-    db.people.put_back(backup)
+    db.people.put_back(backup, but=db.source)  # what the last one writes is newer than every acceptance
+    world.node(db.source).start()
+    world.run_for(20.0)
     assert (db.booted(), db.people.home("db")) == (booted, db.target)
