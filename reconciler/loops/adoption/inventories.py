@@ -12,6 +12,7 @@ import contextlib
 import logging
 from dataclasses import replace
 
+from reconciler.loops.adoption.old_requests import drop_old_requests
 from reconciler.loops.disks.identities import files_of_pools
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.host.context import NodeContext
@@ -140,6 +141,9 @@ class Inventories:
         context, cache = self._context, self._context.views.cache
         now = context.clock.wall()
         if self._doubt:
+            if not await drop_old_requests(context):
+                self._changed.set()
+                return
             vms = known_vms(context.views, *context.past.vms)
             learning = Learning(since=cache.revision, why=self._doubt, by=context.node, vms=vms)
         elif context.past.known and not context.views.exists(LEARNT):

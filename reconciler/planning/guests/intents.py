@@ -77,9 +77,22 @@ def is_empty(intent: Intent) -> bool:
     return replace(intent, requested="", run_strategy=None) == Intent()
 
 
+def still_to_do(intent: Intent, claim: Claim | None) -> tuple[Verb, ...]:
+    """The requests that are carried out once, and that the guest has not had by its claim."""
+    if claim is None or not (claim.node or claim.current):
+        return ()
+    once = (Verb.RESTART, Verb.RESET, Verb.RESUME)
+    return tuple(verb for verb in once if getattr(intent, verb) not in (None, getattr(claim, verb)))
+
+
+def withdrawn(intent: Intent) -> Intent:
+    """Without such requests. The start that comes with a restart stays: the guest may be powering off."""
+    return replace(intent, restart=None, reset=None, resume=None)
+
+
 def honoured(intent: Intent, former: Claim | None) -> Intent:
-    """The requests that a guest which is taken over is done with; `former`: its claim, if that is no older
-    store's. Where no claim tells, all are: a reset too many is worse than one that must be asked again."""
+    """The requests that a guest which is taken over is done with; `former`: its claim. Where no claim
+    tells, all are: a reset too many is worse than one that must be asked again."""
     if former is None or not (former.node or former.current):
         return intent
     # The start that comes with a restart is for the run after this one.
@@ -93,16 +106,7 @@ def _changed(request: VerbRequest, target: Target, intent: Intent) -> Intent:
             return _started(request, target, intent)
         case Verb.STOP:
             force = request.force or (intent.run == "Stop" and intent.force)
-            return replace(
-                intent,
-                run="Stop",
-                start=None,
-                restart=None,
-                reset=None,
-                resume=None,
-                paused=False,
-                force=force,
-            )
+            return replace(withdrawn(intent), run="Stop", start=None, paused=False, force=force)
         case Verb.RESTART:
             _require_running(request.verb, target)
             return replace(

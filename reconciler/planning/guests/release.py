@@ -23,7 +23,7 @@ def emptied(view: VmView, claim: Claim, exit: str | None, *, told: bool) -> Clai
     asked = ran and (told or not over or not view.runs_here)
     # A local process is proven gone with its domain; a network client may linger (SAFETY rule 8).
     lingering = {c for c in (*claim.former_clients, *claim.clients) if is_network_client(c)}
-    current = ran and exit in MAY_GO_ON and not view.seen.dated
+    current = ran and exit in MAY_GO_ON
     return Claim(
         uid=claim.uid,
         former_clients=tuple(sorted(lingering)),

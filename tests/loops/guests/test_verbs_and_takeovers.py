@@ -134,3 +134,31 @@ def test_nor_for_an_older_store_in_which_it_is_still_to_do(world, verb, has_left
     world.node(db.source).start()
     world.run_for(20.0)
     assert (db.booted(), db.people.home("db")) == (booted, db.target)
+
+
+def test_nor_to_a_guest_that_has_stayed_where_it_was_and_that_is_said(world):
+    db = Moved(world)
+    first = db.booted()
+    world.node(db.source).stop()
+    db.ask(Verb.RESET)
+    backup = world.storage.cluster.backup()
+    world.node(db.source).start()
+    world.run_for(10.0)
+    second = db.booted()
+    db.people.put_back(backup)
+    assert first != second == db.booted()
+    assert any("`vcl reset db` is dropped" in told for told in db.people.events("db"))
+
+
+@pytest.mark.slow
+@BOOTING
+def test_what_is_asked_after_the_store_was_accepted_is_done(world, verb):
+    db = Moved(world)
+    db.ask(verb)
+    db.people.put_back(world.storage.cluster.backup())
+    booted = db.booted()
+    db.leave()
+    db.ask(verb)
+    db.arrive()
+    assert db.booted() != booted
+    assert not any("is dropped" in told for told in db.people.events("db"))

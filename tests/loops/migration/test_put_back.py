@@ -251,3 +251,26 @@ def test_of_a_guest_that_an_unknown_migration_has_left_paused_twice_a_person_is_
     by_hand.resume(lab.cluster, "web")
     lab.until_counting()
     assert runs(lab) == [(source, run)]
+
+
+@pytest.mark.parametrize("where", ["source", "target", "third"])
+@pytest.mark.parametrize("verb", [Verb.RESET, Verb.RESTART])
+def test_what_was_asked_during_the_migration_is_not_done_again(lab: Lab, verb: Verb, where: str) -> None:
+    def booted():
+        return [it.booted for host in NODES for it in lab.cluster.guests(host) if it.life is Life.ALIVE]
+
+    first = booted()
+    lab.migrate()
+    lab.world.run_until(lambda: lab.record().phase is MigrationPhase.RUNNING, 10.0, "it is copied")
+    lab.tell(verb)
+    backup = lab.world.storage.cluster.backup()
+    lab.world.run_until(lambda: getattr(lab.claim(), verb) and lab.counting(), 120.0, "it is done")
+    lab.world.run_for(3.0)
+    third = next(name for name in NODES if name not in (lab.source, lab.target))
+    home = {"source": lab.source, "target": lab.target, "third": third}[where]
+    if home != lab.claim().node:
+        move(lab, home)
+    second = booted()
+    put_back(lab.cluster, backup, audits=lab.invariants)
+    lab.until_counting()
+    assert first != second == booted()

@@ -15,7 +15,6 @@ from reconciler.loops.disks.identities import identity_of, with_former
 from reconciler.loops.disks.preparing import DiskWork, Look
 from reconciler.loops.guests.steps.claims import Job, commit_claim, disk_claims, held_by
 from reconciler.loops.host.context import NodeContext
-from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.planning.guests.adopting import as_it_runs
 from reconciler.planning.guests.intents import honoured
 from reconciler.planning.guests.whereabouts import asks
@@ -95,8 +94,7 @@ def _claim(context: NodeContext, job: Job, disks: tuple[str, ...], clients: Iter
     assert isinstance(domain, Observed)
     assert job.vm is not None
     own = former if former is not None and former.uid == domain.uid else None
-    dated = of_older_store(context.views, keys.claim(job.name))
-    intent = honoured(job.view.wanted.intent, None if dated else own)
+    intent = honoured(job.view.wanted.intent, own)
     now = tuple(dict.fromkeys(clients))
     before = (*former.former_clients, *former.clients) if former is not None else ()
     return Claim(
