@@ -265,7 +265,7 @@ class Claim:
     `exit`: how the last run ended (an ExitReason), on an emptied claim; None when the guest was asked to
     power off, and did. `purged`: its images are trashed.
     `former_disks`: the `disks` of a run that may go on on another host.
-    `current`: on an emptied claim, that `restart`, `reset` and `resume` are all that such a run has honoured.
+    `current`: on an emptied claim, that `restart`, `reset` and `resume` are all that its run has honoured.
     `controller`: who has, or is to have, the domain, whatever the spec says by now.
     `migration`: it is the claim of two nodes while one is under way. `plugging`: a disk comes or goes.
     `cut_short`: this run is told to end, and may go on elsewhere or later: no end of the guest's own. An

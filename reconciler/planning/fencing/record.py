@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import assert_never
 
+from reconciler.planning.claims import vacated
 from reconciler.planning.fencing.steps import Intend
 from reconciler.resources.domains import ExitReason
 from reconciler.resources.fencing import (
@@ -168,20 +169,8 @@ def lifted(record: FenceRecord, fencer: str, fsid: str, stamp: Stamp, *, clients
 
 
 def emptied(claim: Claim) -> Claim:
-    """The claim that the fencer leaves: who may still hold the images is remembered (SAFETY rule 8).
-
-    The run did not end by itself: a start that was asked for is still to be honoured.
-    """
-    ran = claim.phase is ClaimPhase.RUNNING
-    lingering = {c for c in (*claim.former_clients, *claim.clients) if not c.startswith("pid:")}
-    return Claim(
-        uid=claim.uid,
-        former_clients=tuple(sorted(lingering)),
-        generation=claim.generation,
-        restart=claim.restart,
-        exit=str(ExitReason.UNKNOWN) if ran else claim.exit,
-        purged=claim.purged,
-    )
+    """The claim that the fencer leaves: nobody has seen how the run ended."""
+    return vacated(claim, str(ExitReason.UNKNOWN) if claim.phase is ClaimPhase.RUNNING else claim.exit)
 
 
 def _succeeded(record: FenceRecord, fencer: str) -> FenceRecord:

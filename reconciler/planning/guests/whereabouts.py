@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from reconciler.planning.claims import MAY_GO_ON
 from reconciler.planning.disks.preparing import NAMES, name_key
 from reconciler.planning.membership.liveness import majority
 from reconciler.resources.devices import images_in
@@ -18,8 +19,6 @@ from reconciler.resources.images import RbdIdentity, RbdName
 from reconciler.resources.inventories import Departed, Inventory, Learning, Stray
 from reconciler.resources.records import Binding, Claim
 
-MAY_GO_ON = frozenset({ExitReason.MIGRATED, ExitReason.VANISHED})
-"""How a run ends on a host while the guest runs on another, or may."""
 TO_HEAR = (
     "start vcld there; once that host is surely off: `vcl node confirm-down`, or `vcl delete node` if it is "
     "gone for good"

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from reconciler.planning.claims import lingering, vacated
 from reconciler.planning.migration.facts import (
     End,
     Facts,
@@ -156,7 +157,7 @@ def passed(claim: Claim, target: MigrationSide, *, resume: bool) -> Claim:
         boot_id=target.boot_id,
         session=target.session,
         clients=tuple(each for each in target.clients if resume or is_network_client(each)),
-        former_clients=_lingering(claim.former_clients, claim.clients),
+        former_clients=lingering(claim),
         migration=None,
         paused=resume,
     )
@@ -165,27 +166,10 @@ def passed(claim: Claim, target: MigrationSide, *, resume: bool) -> Claim:
 def nobodys(
     claim: Claim, exit: ExitReason | None, source: MigrationSide | None, target: MigrationSide | None
 ) -> Claim:
-    """Emptied with proof for both. The run is not over: a start that was asked for is still to be honoured.
-    `exit`: of one that may go on elsewhere."""
+    """Emptied with proof for both. `exit`: of one that may go on elsewhere."""
     seen = tuple(client for side in (source, target) if side is not None for client in side.clients)
-    return Claim(
-        uid=claim.uid,
-        former_clients=_lingering(claim.former_clients, claim.clients, seen),
-        former_disks=claim.disks if exit else (),
-        cut_short=exit is not None and claim.cut_short,
-        exit=str(exit) if exit else None,
-        generation=claim.generation,
-        restart=claim.restart,
-        reset=claim.reset,
-        resume=claim.resume,
-        current=exit is not None,
-        controller=claim.controller,
-    )
-
-
-def _lingering(*clients: tuple[str, ...]) -> tuple[str, ...]:
-    found = {client for some in clients for client in some if not client.startswith("pid:")}
-    return tuple(sorted(found))
+    left = vacated(replace(claim, clients=claim.clients + seen), str(exit) if exit else None)
+    return replace(left, controller=claim.controller)
 
 
 def _heard(facts: Facts) -> bool:

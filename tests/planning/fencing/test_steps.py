@@ -40,6 +40,7 @@ from reconciler.planning.fencing.steps import (
     next_step,
     still_missing,
 )
+from reconciler.planning.guests.intents import Verb, still_to_do
 from reconciler.resources.fencing import (
     Blocklisted,
     ConfirmedDown,
@@ -52,7 +53,7 @@ from reconciler.resources.fencing import (
     ReturnRecord,
     host_entry,
 )
-from reconciler.resources.records import Claim, ClaimPhase, Session, dump, load
+from reconciler.resources.records import Claim, ClaimPhase, Intent, Session, dump, load
 
 A, B = "fsid-a", "fsid-b"
 CEPH_A = FencerInfo(id="ceph-a", method=FenceMethod.CEPH_BLOCKLIST, fsid=A)
@@ -338,6 +339,11 @@ def test_an_emptied_claim_keeps_its_clients_and_not_its_processes() -> None:
     assert after.former_clients == ("10.0.0.2:0/9", "10.0.0.3:0/55")
     assert (after.node, after.disks, after.clients, after.start) == ("", (), (), None)
     assert (after.uid, after.generation, after.exit) == ("u", 3, "Unknown")
+
+
+def test_it_tells_what_a_guest_that_was_moved_before_its_host_died_is_still_to_get() -> None:
+    after = emptied(claim(f"{A}/vms//1", reset="done"))
+    assert still_to_do(Intent(reset="done", resume="new"), after) == (Verb.RESUME,)
 
 
 # The return.

@@ -9,7 +9,7 @@ import pytest
 
 from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.loops.store import views
-from reconciler.planning.guests import release
+from reconciler.planning import claims
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.guests.view import VmView
 from reconciler.planning.power.node_intents import NodeVerb
@@ -74,7 +74,7 @@ def test_a_person_may_end_a_guest(people: People, end) -> None:
 
 def test_a_guest_that_vcl_has_ended_is_not_left_off_as_if_by_itself(people: People, monkeypatch) -> None:
     people.save("web", vm("web", ROOT, runStrategy="RerunOnFailure"))
-    monkeypatch.setattr(release, "Claim", lambda **fields: Claim(**fields | {"exit": "Shutdown"}))
+    monkeypatch.setattr(claims, "Claim", lambda **fields: Claim(**fields | {"exit": "Shutdown"}))
     people.save("cluster", cluster_text(more='power: "Off"').decode())
     people.runs("web")
     with pytest.raises(InvariantBroken, match="vm web was ended by vcl, and is left off"):
