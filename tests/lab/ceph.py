@@ -180,6 +180,9 @@ class PrivateCeph:
         if fresh:
             self._prepare(heartbeat_grace, address)
         deadline = time.monotonic() + timeout
+        for path in self.dir.glob("*.pid"):
+            if self._daemon(path.stem) is None:
+                path.unlink()  # or an earlier end passes for a failure of this start
         self._spawn("mon.a", "ceph-mon")
         self._until("the monitor answers", deadline, self._monitor_answers)
         if fresh:
@@ -233,10 +236,12 @@ class PrivateCeph:
         for daemon in self._signal(which, signal.SIGKILL):
             _gone(daemon)
 
-    def end(self, *which: int | str) -> None:
+    def end(self, *which: int | str, timeout: float = 90.0) -> None:
         """SIGTERM: an OSD writes what it holds to disk first, and has it again when it is started."""
         for daemon in self._signal(which, signal.SIGTERM):
-            _gone(daemon, timeout=30.0)
+            _gone(daemon, timeout)
+            if daemon.alive():
+                raise CephFailed(f"{daemon.name} has not ended within {timeout:g} s")
 
     def acting(self, pool: str, name: str, namespace: str = "") -> tuple[int, ...]:
         """The OSDs that hold an object, the primary first."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +44,25 @@ def test_two_clusters_live_side_by_side_and_one_goes_without_a_trace(
     assert not place.exists()
     assert not any(daemon.alive() for daemon in daemons)
     assert private_ceph.up_osds() == (0, 1, 2)
+
+
+@pytest.mark.slow
+def test_an_ended_osd_is_started_again_though_the_monitor_answers_late(private_ceph, monkeypatch):
+    other = type(private_ceph)(Path(tempfile.mkdtemp()))  # a test's own directory may be too long for sockets
+    try:
+        other.start()
+        other.end(0)
+        monkeypatch.setattr(other, "_monitor_answers", iter([False, True]).__next__)
+        other.start()
+        assert other.up_osds() == (0, 1, 2)
+    finally:
+        other.remove()
+
+
+def test_an_end_that_does_not_come_is_said(private_ceph, monkeypatch):
+    monkeypatch.setattr(type(private_ceph.daemons()[0]), "signal", lambda self, number: None)
+    with pytest.raises(Exception, match=r"osd\.1 has not ended within 0\.1 s"):
+        private_ceph.end(1, timeout=0.1)
 
 
 def test_an_osd_freezes_and_goes_on(private_ceph: Any) -> None:
