@@ -4,7 +4,8 @@ It knows the reasons that a random run gives, not all that there are. For an end
 stop or, once, to restart; a manifest has it off, or lets another VM take its place; or its node is fenced,
 drained, shut down, or cut from the store. For a move: a person asks for it, a rebalancing has it, or one of
 its two nodes is drained or brought back. A daemon may act on old news, so a reason counts for a while after
-its end; and a drain for good for a guest that it has told to end, which nobody can take back.
+its end. A guest that is told to end for a drain, or for the return to a node, has its reason for good: nobody
+can take that back.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import MigrationRecord
 from reconciler.resources.rebalancing import RebalancePhase, RebalanceRecord
-from reconciler.resources.records import Claim, Intent, NodeIntent, SpecRecord, load
+from reconciler.resources.records import Binding, Claim, Intent, NodeIntent, SpecRecord, load
 from reconciler.resources.transactions import Txn
 from reconciler.sim.guests.guests import Guest, Life
 from reconciler.sim.scenarios.disk_audit import SPECS, Read
@@ -28,6 +29,7 @@ LATE = 30.0
 OF_VMS, OF_NODES = keys.intent(Kind.VIRTUAL_MACHINE, ""), keys.intent(Kind.NODE, "")
 NODES, SETTINGS = keys.spec(Kind.NODE, ""), keys.spec(Kind.CLUSTER, "")
 STATUS, BY_ITSELF = keys.node_status(Kind.VIRTUAL_MACHINE, ""), "the guest powered itself off"
+RETURN = "return to "
 SOURCES = (SPECS, NODES, SETTINGS, OF_VMS, OF_NODES, keys.FENCES, keys.REBALANCE)
 
 
@@ -45,7 +47,9 @@ class RestAudit:
         self._told: set[str] = set()
         """The VMs whose last guest vcl has ended."""
         self._drained: set[str] = set()
-        """The VMs whose present guest is told to end, and was while its node was drained."""
+        """The VMs whose present guest is told to end, and was for a drain or a return."""
+        self._left: set[tuple[str, str]] = set()
+        """Such runs whose claim is gone: their end may be seen after that."""
         self._moves: set[str] = set()
         self._living: set[str] = set()
         self._standing: set[str] = set()
@@ -65,8 +69,10 @@ class RestAudit:
         restarts = {key.removeprefix(OF_VMS): it.restart for key, it in intents.items() if it.restart}
         self._to_restart |= {vm for vm, _ in restarts.items() - self._restarts.items()}
         self._restarts = restarts
-        drains = {key for key, value in self._read(OF_NODES).items() if _moves_vms(load(NodeIntent, value))}
-        standing = {*stops, *drains, *self._read(keys.FENCES), *self._by_rules(records)}
+        nodes = {key: load(NodeIntent, value) for key, value in self._read(OF_NODES).items()}
+        drains = {key for key, intent in nodes.items() if _moves_vms(intent)}
+        returns = {RETURN + key.removeprefix(OF_NODES) for key, intent in nodes.items() if intent.bring_back}
+        standing = {*stops, *drains, *returns, *self._read(keys.FENCES), *self._by_rules(records)}
         ended = (self._standing - standing) | (living - self._living)
         self._ended |= dict.fromkeys(ended, self._cluster.world.now)
         self._living, self._standing = living, standing
@@ -106,9 +112,16 @@ class RestAudit:
 
     def _claimed(self, vm: str, claim: Claim) -> None:
         if not (claim.cut_short and claim.node):
+            if vm in self._drained and vm in self._last:
+                self._left.add(self._last[vm])
             self._drained.discard(vm)
-        elif self._any(OF_NODES + claim.node):
+        elif self._any(OF_NODES + claim.node) or self._is_called_back(vm, claim):
             self._drained.add(vm)
+
+    def _is_called_back(self, vm: str, claim: Claim) -> bool:
+        bound = self._read(keys.binding(vm)).get(keys.binding(vm))
+        home = load(Binding, bound).node if bound else claim.node
+        return home != claim.node and self._any(RETURN + home)
 
     def look(self, hosts: Mapping[str, Sequence[Guest]]) -> None:
         """At the guests of each host, whenever one has changed."""
@@ -127,7 +140,7 @@ class RestAudit:
                         continue
                     if run == self._last[guest.name]:
                         self._told.add(guest.name)
-                    if not self._has_reason(host, guest):
+                    if run not in self._left and not self._has_reason(host, guest):
                         self.broken.append(f"vm {guest.name} was ended on {host} for nothing")
 
     def _by_vcl(self, guest: Guest) -> bool:

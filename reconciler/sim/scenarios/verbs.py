@@ -90,7 +90,7 @@ def ask_of_node(cluster: SimCluster, on: str, verb: NodeVerb, node: str, *, brin
     let_back = loops.power.requests.let_back
     intents = Intents(loops.views, loops.writer, loops.ports.clock, loops.ports.ids, let_back)
     call = partial(intents.apply_to_node, verb, node, bring_back=bring_back)
-    _call(cluster, on, f"vcl {verb} {node}", call)
+    _call(cluster, on, f"vcl {verb} {node}{' --return' if bring_back else ''}", call)
 
 
 def _call(cluster: SimCluster, on: str, words: str, call: Callable[[], Awaitable[object]]) -> None:

@@ -19,7 +19,7 @@ from reconciler.resources.records import Claim, NodeIntent
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, end
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
-from reconciler.sim.scenarios.rest_audit import LATE
+from reconciler.sim.scenarios.rest_audit import LATE, RestAudit
 from reconciler.sim.scenarios.verbs import (
     ask_of_node,
     ask_of_vm,
@@ -109,6 +109,40 @@ def test_a_guest_that_a_drain_has_told_to_end_may_take_long_also_when_that_is_un
     people.world.run_for(LATE + 1.0)
     assert people.home("web") == source
     moves(people, source)
+
+
+def drained(people: People, grace: int) -> str:
+    """The node that `web` has left by a restart."""
+    source = people.home("web")
+    people.save("web", vm("web", ROOT, evictionStrategy="Stop").replace("Seconds: 2", f"Seconds: {grace}"))
+    ask_of_node(people.cluster, "r1", NodeVerb.DRAIN, source)
+    moves(people, source)
+    return source
+
+
+@pytest.mark.parametrize("grace", [0, 45])
+def test_a_return_may_end_a_guest_however_long_that_takes(people: People, grace: int) -> None:
+    source, away = drained(people, grace), people.home("web")
+    people.cluster.hosts[away].suffer(Faults(guests={ALL: GuestFaults(refuses_shutdown=True)}))
+    ask_of_node(people.cluster, "r1", NodeVerb.UNCORDON, source, bring_back=True)
+    moves(people, away)
+    assert people.home("web") == source
+    assert people.world.log.said(f"vcl uncordon {source} --return")
+
+
+def test_also_when_its_end_is_seen_only_after_its_claim_is_emptied(people: People, monkeypatch) -> None:
+    source, away, look = drained(people, 2), people.home("web"), RestAudit.look
+    monkeypatch.setattr(RestAudit, "look", lambda *args: people.home("web") != away and look(*args))
+    ask_of_node(people.cluster, "r1", NodeVerb.UNCORDON, source, bring_back=True)
+    moves(people, away)
+
+
+def test_a_return_that_nobody_asked_for_is_found(people: People, monkeypatch) -> None:
+    source, right = drained(people, 2), views.in_force
+    monkeypatch.setattr(views, "in_force", lambda spec, it: right(spec, replace(it, bring_back=True)))
+    ask_of_node(people.cluster, "r1", NodeVerb.UNCORDON, source)
+    with pytest.raises(InvariantBroken, match=f"vm web was ended on {people.home('web')} for nothing"):
+        people.world.run_for(LATE)
 
 
 def test_so_may_a_maintenance_in_the_manifest(people: People) -> None:
