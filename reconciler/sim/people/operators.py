@@ -26,6 +26,7 @@ from reconciler.sim.world import Agenda
 
 SPARE = "spare"
 """An image that is there from the beginning, and goes from VM to VM."""
+DISKS = re.compile(r"^(  disks: \[.*\})\]$", re.MULTILINE)
 PLUGGED = f", {{name: {SPARE}, pool: {POOL_NAME}, image: {SPARE}}}"
 NOTE = re.compile(r"\A# .*\n")
 
@@ -77,8 +78,8 @@ class Operators:
             text = self._cluster.hosts[on].directory.files.get(path, b"").decode()
             if PLUGGED in text and careful:
                 self._save(on, path, "out", text.replace(PLUGGED, ""))
-            elif vm == chosen and PLUGGED not in text and text.endswith("}]\n"):
-                self._save(on, path, "in", text.replace("}]\n", f"}}{PLUGGED}]\n"))
+            elif vm == chosen and PLUGGED not in text and DISKS.search(text):
+                self._save(on, path, "in", DISKS.sub(rf"\1{PLUGGED}]", text))
 
     def _save(self, on: str, path: str, way: str, text: str) -> None:
         self._serial += 1

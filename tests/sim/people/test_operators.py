@@ -37,6 +37,18 @@ def test_the_spare_disk_goes_from_guest_to_guest_and_all_run_in_the_end(site: Si
     assert [vm for vm in (*VMS, "web") if not running(site.cluster, vm)] == []
 
 
+@pytest.mark.parametrize("disk", [{"disk": "1Gi"}, {}], ids=["disk", "none"])
+def test_it_is_not_plugged_in_among_the_devices_of_the_host(site: Site, disk) -> None:
+    for vm in VMS:
+        site.cluster.save("r1", f"virtualmachine-{vm}.yaml", virtual_machine(vm, device="gpu", **disk))
+    agenda = Agenda(30.0)
+    Operators(site.cluster, 3).begin(agenda, 1.0)
+    agenda.play(site.world.schedule)
+    site.world.run_for(agenda.ends)
+    assert bool(site.world.log.said("plugged in")) == bool(disk)
+    assert not site.world.log.said("spec.hostDevices")
+
+
 def test_after_the_end_they_start_the_cluster_only_when_its_shutdown_has_ended_all_guests(site: Site) -> None:
     operators, host = Operators(site.cluster, 3), site.cluster.hosts[site.owner()]
     operators.begin(Agenda(1.0), 1e9)
