@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 from typing import Any
 
 import pytest
+
+from tests.lab import ceph
 
 pytestmark = pytest.mark.ceph
 
@@ -48,15 +49,11 @@ def test_two_clusters_live_side_by_side_and_one_goes_without_a_trace(
 
 @pytest.mark.slow
 def test_an_ended_osd_is_started_again_though_the_monitor_answers_late(private_ceph, monkeypatch):
-    other = type(private_ceph)(Path(tempfile.mkdtemp()))  # a test's own directory may be too long for sockets
-    try:
-        other.start()
+    with ceph.private_ceph() as other:
         other.end(0)
         monkeypatch.setattr(other, "_monitor_answers", iter([False, True]).__next__)
         other.start()
         assert other.up_osds() == (0, 1, 2)
-    finally:
-        other.remove()
 
 
 def test_an_end_that_does_not_come_is_said(private_ceph, monkeypatch):
