@@ -108,6 +108,27 @@ def test_a_guest_that_has_let_go_of_a_disk_since_is_not_left_standing_by_a_migra
         assert world.log.said("`vcl restart web` mends the record")
 
 
+@pytest.mark.parametrize("who", ["web", "db"], ids=["it has it again", "another guest has it"])
+def test_nor_when_a_client_that_its_record_does_not_know_has_that_image_open(who: str) -> None:
+    """The other guest's would pass for its own; of its own new one nobody would see to it that it is gone."""
+    spare = "{name: spare, size: 1Gi, pool: ceph, image: spare}"
+    with World(seed=3) as world:
+        web, db = vm("web", IN_CEPH[0], spare).encode(), vm("db", IN_CEPH[0]).encode()
+        site = Site(world, vm=web, others=[db], audited=False)
+        world.run_for(30.0)
+        cluster, home, backup = site.cluster, site.owner(), world.storage.cluster.backup()
+        cluster.save("r1", "web.yaml", vm("web", IN_CEPH[0]).encode())
+        world.run_for(90.0)
+        cluster.save("r1", "web.yaml" if who == "web" else "other0.yaml", vm(who, IN_CEPH[0], spare).encode())
+        world.run_until(lambda: "name/ceph/spare" in site.claim(who).disks, 30.0, "it is plugged in")
+        world.run_for(5.0)
+        put_back(cluster, backup)
+        ask_to_migrate(cluster, "r1", "web")
+        world.run_for(30.0)
+        assert running(cluster, "web") == [home]
+        assert world.log.said("`vcl restart web` mends the record")
+
+
 def test_one_that_has_got_a_disk_since_is_not_migrated_either() -> None:
     """Nobody would see to it that the source's client of that image is gone."""
     with World(seed=3) as world:

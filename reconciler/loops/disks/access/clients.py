@@ -141,6 +141,11 @@ class NetworkClients:
                 found |= clients
         return tuple(sorted(found))
 
+    async def let_go(self, claim: Claim) -> list[str]:
+        """Those of its images that none of its own clients has open, whoever else has."""
+        found = [await self._read(identity) for identity in claim.disks if RbdIdentity.parse(identity)]
+        return [held.identity for held in found if not any(it.client in claim.clients for it in held.holders)]
+
     async def arrived(
         self, images: Iterable[str], addresses: Collection[str], others: Collection[str]
     ) -> dict[str, tuple[str, ...]]:
