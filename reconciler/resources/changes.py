@@ -94,8 +94,10 @@ LiveChange = Vcpus | Memory | GrowDisk | AttachDisk | DetachDisk | Reconnect
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shape:
     """What a running domain has now. `memory`: bytes that its guest has; `disks`: by name, the path of each
-    disk of the VM's, as in AttachedDisk; empty for a drive without a CD."""
+    disk of the VM's, as in AttachedDisk; empty for a drive without a CD. `writable`: the names of those
+    that it may write to; None where the controller does not tell."""
 
     vcpus: int
     memory: int
     disks: Mapping[str, str]
+    writable: frozenset[str] | None = None

@@ -248,6 +248,7 @@ class ControllerExtrasContract(ControllerHooks):
             await changer.change(definition, AttachDisk(disk="data"), timeout=self.patience)
             shape = await changer.shape(request.name, timeout=self.patience)
             assert shape.disks["data"] == data.path
+            assert shape.writable is None or "data" in shape.writable
         for size in (2 << 20, 1 << 20):
             await changer.change(definition, GrowDisk(disk="data", size=size), timeout=self.patience)
         with pytest.raises(ChangeRefused):
@@ -272,6 +273,7 @@ class ControllerExtrasContract(ControllerHooks):
             await changer.change(definition, change, timeout=self.patience)
             shape = await changer.shape(request.name, timeout=self.patience)
             assert shape.disks.get("cd", "") == (str(tmp_path / name) if name else "")
+            assert "cd" not in (shape.writable or ())
 
     async def test_changing_what_is_not_there_is_not_found(self, controller: Controller) -> None:
         changer, request = controller.lifecycle, self.request("contract-absent")

@@ -46,6 +46,7 @@ def shape(live: str) -> Shape:
         vcpus=facts.vcpus,
         memory=facts.memory,
         disks={disk.name: disk.source for disk in facts.disks if disk.name},
+        writable=frozenset(disk.name for disk in facts.disks if disk.name and not disk.read_only),
     )
 
 

@@ -71,10 +71,11 @@ class Look:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Need:
     """Of one disk: the `disk/` keys to hold, whether its image must be made or grown first (`missing`), and
-    the records that say that it is there."""
+    the records that say that it is there. `path`: of an image that exists."""
 
     keys: tuple[str, ...]
     missing: bool
+    path: str = ""
     volumes: Mapping[str, bytes] = field(default_factory=dict)
 
 
@@ -229,7 +230,7 @@ class DiskWork:
                 held |= await with_former(self._context, held)
                 missing = not isinstance(planned.action, Use)
                 volumes = await self.volumes_of(record, (disk,))
-                return Need(keys=tuple(sorted(held)), missing=missing, volumes=volumes)
+                return Need(keys=tuple(sorted(held)), missing=missing, path=info.path, volumes=volumes)
 
     async def make_disk(self, record: SpecRecord, disk: Disk, progress: Callable[[float], None]) -> None:
         """As `make`, of one disk of a VM that runs."""

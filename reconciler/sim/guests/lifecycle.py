@@ -150,7 +150,8 @@ class DummyLifecycle:
     async def shape(self, name: str, *, timeout: float) -> Shape:
         await self._hypervisor.gate("shape", timeout)
         guest = self._living(name)
-        return Shape(vcpus=guest.vcpus, memory=guest.memory, disks=guest.disks)
+        writable = frozenset(disk for disk, path in guest.disks.items() if path in guest.writable)
+        return Shape(vcpus=guest.vcpus, memory=guest.memory, disks=guest.disks, writable=writable)
 
     async def change(self, definition: Definition, change: LiveChange, *, timeout: float) -> None:
         await self._hypervisor.gate("change", timeout)

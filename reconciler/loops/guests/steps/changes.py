@@ -193,7 +193,8 @@ class Changes:
         disk = next((each for each in vm.disks if each.name == name), None)
         if disk is None:
             raise ConflictError(f"the disks of {job.name} changed while it was worked on")
-        shape, cd = await self._shape(job), self._is_cd(job, name)
+        shape = await self._shape(job)
+        cd = self._is_cd(job, name, shape)
         there = name in shape.disks and not cd
         if claim.plugging is not None and claim.plugging.away and not cd:
             if there:
@@ -201,9 +202,9 @@ class Changes:
             await self._detach(job, DetachDisk(disk=name), name)  # it did, and may have another image now
             return
         need = await self._disks.need_of(record, disk)
-        if there and not shape.disks[name]:
-            raise ChangeRefused("until then the running guest has an empty CD drive of that name")
-        if not there:
+        if there:
+            _refuse_other(disk, need, shape)
+        else:
             await self._refuse_second(claim, need, shape)
             await self._disks.refuse_strays(job.name, need.keys, (disk,))
         if claim.plugging is None or set(need.keys) - set(claim.disks):
@@ -218,6 +219,9 @@ class Changes:
             controller = self._context.controllers[claim.controller or vm.controller]
             await self._keys.give(controller, self._disks.pools_of(job.name, vm))
             await self._change(job, change, disk)
+            _refuse_other(disk, need, await self._shape(job))  # an earlier vcld's call may have come first
+        elif need.missing and disk.size is not None:
+            await self._change(job, GrowDisk(disk=name, size=disk.size), None)
         opened = await self._clients.opened(images)
         # What only its making needed, such as the image that it was copied from, is free again.
         spare = set(claim.plugging.keys) - set(need.keys)
@@ -244,13 +248,16 @@ class Changes:
     async def _hold(self, job: Job, claim: Claim, disk: Disk, need: Need) -> None:
         """Take the disk's keys into the claim, and say that it is on its way."""
         new = sorted(set(need.keys) - set(claim.disks))
-        before = claim.plugging.keys if claim.plugging is not None else ()
+        begun = claim.plugging
+        before = begun.keys if begun is not None else ()
         plugging = HotPlug(
             disk=disk.name,
             session=self._context.session,
             keys=tuple(sorted({*before, *new})),
             wanted=_entry(job, disk.name),
         )
+        if begun is not None and begun.wanted != plugging.wanted and begun.session != plugging.session:
+            plugging = replace(plugging, session=begun.session, wanted={})  # what that asked for may yet come
         holder = dump(DiskClaim(node=self._context.node, vm=job.name, uid=claim.uid))
         await commit_claim(
             self._context,
@@ -349,11 +356,11 @@ class Changes:
         if plugging is None or (plugging.session != self._context.session and not _refused(job, plugging)):
             return
         shape = await self._shape(job)
-        if plugging.away and not self._is_cd(job, plugging.disk):
+        if plugging.away and not self._is_cd(job, plugging.disk, shape):
             verdict = state.tries.of(DetachDisk(disk=plugging.disk))
             if verdict is not None and verdict.retry_at is None:  # it was never asked to let go
                 await commit_claim(self._context, job, replace(claim, plugging=None))
-        elif plugging.disk not in shape.disks or self._is_cd(job, plugging.disk):
+        elif plugging.disk not in shape.disks or self._is_cd(job, plugging.disk, shape):
             kept = tuple(key for key in claim.disks if key not in plugging.keys)
             await commit_claim(
                 self._context,
@@ -362,12 +369,12 @@ class Changes:
                 deletes=tuple(keys.disk(key) for key in plugging.keys),
             )
 
-    def _is_cd(self, job: Job, name: str) -> bool:
+    def _is_cd(self, job: Job, name: str, shape: Shape) -> bool:
         """Whether it was and is a CD: its drive answers at once, and nobody writes to it."""
         started = self._context.views.started_with(job.name, _claim(job).uid)
         specs = [spec for spec in (started, job.vm) if spec is not None]
         found = [disk for spec in specs for disk in spec.disks if disk.name == name]
-        return bool(found) and all(disk.is_cd for disk in found)
+        return bool(found) and all(disk.is_cd for disk in found) and name not in (shape.writable or ())
 
     async def _shape(self, job: Job) -> Shape:
         return await _changer(job).shape(job.name, timeout=self._context.deadlines.observe)
@@ -426,6 +433,19 @@ def _asks_for_more(change: LiveChange, shape: Shape) -> bool:
             return count > shape.vcpus
         case _:
             return False
+
+
+def _refuse_other(disk: Disk, need: Need, shape: Shape) -> None:
+    """The guest's disk of that name may be the one that an earlier manifest had: taken for this one, its
+    image would be let go of while it is written to. Raises ChangeRefused."""
+    path = shape.disks.get(disk.name)
+    if not path:
+        raise ChangeRefused("until then the running guest has an empty CD drive of that name")
+    if path != need.path:
+        raise ChangeRefused(f"until then the running guest has {path} by that name")
+    if shape.writable is not None and (disk.name in shape.writable) == disk.read_only:
+        does = "may write to" if disk.read_only else "only reads"
+        raise ChangeRefused(f"until then the running guest {does} {path}")
 
 
 def _refused(job: Job, plugging: HotPlug) -> bool:

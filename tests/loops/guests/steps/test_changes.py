@@ -318,6 +318,22 @@ async def test_a_disk_that_a_killed_vcld_asked_for_and_that_cannot_come_is_given
     await second.kill()
 
 
+async def test_it_stays_claimed_when_only_another_image_for_that_disk_cannot_come(
+    world: World, node: SimNode
+) -> None:
+    world.dummy.hypervisor.faults = Faults(hang=("change",))
+    await apply(node, DATA)
+    await node.until(lambda: IMAGE in world.ceph.images and held(node, world))
+    await apply(node, {**DATA, "image": "web.other", "replaces": "ceph/web.data"})
+    await node.kill()
+    world.dummy.hypervisor.faults = Faults(guests={"web": GuestFaults(is_full=True)})
+    second = world.node()
+    await second.start()
+    await second.until(lambda: "spec.disks[data] waits for a restart" in said(second))
+    assert held(second, world)
+    await second.kill()
+
+
 @pytest.mark.slow
 async def test_an_image_that_a_stranger_holds_is_not_attached_and_not_claimed(
     world: World, node: SimNode
