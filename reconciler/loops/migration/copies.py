@@ -80,10 +80,11 @@ class Copies:
         if unheld := await self._unheld(here):
             why = f"it writes to {', '.join(unheld)}, and its record does not say so"
             raise MigrationRefused(why, cure=f"`vcl restart {name}` mends the record")
-        if gone := await self._clients.let_go(here.claim):
-            why = f"it is not as its record says: no client that it is known by has {', '.join(gone)} open"
-            cure = f"if it has let go of that disk since, `vcl restart {name}` mends the record"
-            raise MigrationRefused(why, cure=cure)
+        try:
+            await self._clients.opened(here.claim.disks, here.claim.clients)
+        except ControllerUnavailable as error:
+            cure = f"if it has that disk no more, `vcl restart {name}` mends the record"
+            raise MigrationRefused(f"it is not as its record says: {error.message}", cure=cure) from error
 
     async def _unheld(self, here: Here) -> list[str]:
         """The guest's images in pools that its claim lacks. Of such a file only this host tells the others,

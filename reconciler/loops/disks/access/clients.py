@@ -129,22 +129,19 @@ class NetworkClients:
         here, sessions = self._addresses(), self._context.views.records(keys.SESSIONS, Session).values()
         return {address for each in sessions for address in each.addresses if here and address not in here}
 
-    async def opened(self, images: Iterable[str]) -> tuple[str, ...]:
-        """The clients of images that a running domain has just opened, and nobody else could have. Raises
-        ControllerUnavailable while they are not there yet."""
+    async def opened(self, images: Iterable[str], own: Collection[str] | None = None) -> tuple[str, ...]:
+        """The clients of images that a running domain has open. `own`: those that it is known by, unless
+        nobody else could have the images. Raises ControllerUnavailable while its are not there."""
         found: set[str] = set()
         for identity in sorted(images):
             if RbdIdentity.parse(identity) is not None:
                 clients = {holder.client for holder in (await self._read(identity)).holders}
                 if not clients:
                     raise ControllerUnavailable(f"nobody has opened the image {identity} yet, as Ceph says")
+                if own is not None and clients.isdisjoint(own):
+                    raise ControllerUnavailable(f"another client has opened the image {identity} since")
                 found |= clients
         return tuple(sorted(found))
-
-    async def let_go(self, claim: Claim) -> list[str]:
-        """Those of its images that none of its own clients has open, whoever else has."""
-        found = [await self._read(identity) for identity in claim.disks if RbdIdentity.parse(identity)]
-        return [held.identity for held in found if not any(it.client in claim.clients for it in held.holders)]
 
     async def arrived(
         self, images: Iterable[str], addresses: Collection[str], others: Collection[str]
