@@ -32,6 +32,8 @@ class StoreCache:
         self._store = store
         self._items: dict[str, KeyValue] = {}
         self._keys: list[str] = []
+        self._seen: dict[str, tuple[float, bool]] = {}
+        self._time: Callable[[], float] = lambda: 0.0
         self._listeners: list[Listener] = []
         self._moved = asyncio.Event()
         self._watching: asyncio.Future[WatchResult] | None = None
@@ -49,6 +51,12 @@ class StoreCache:
         """The revision to compare with in a transaction: 0 when the key does not exist."""
         item = self._items.get(key)
         return item.revision if item else 0
+
+    def seen(self, key: str) -> tuple[float, bool]:
+        """For how many seconds this copy has had the value of a key that exists, and whether the watch
+        brought it: then that is about its age. One that a listing brought may be much older."""
+        since, watched = self._seen[key]
+        return self._time() - since, watched
 
     def prefix(self, prefix: str) -> list[KeyValue]:
         """Every key that starts with `prefix`, sorted."""
@@ -134,6 +142,8 @@ class StoreCache:
         listing = await self._store.list("")
         fresh = {item.key: item for item in listing.items}
         changed = {key for key in self._items.keys() | fresh.keys() if self._items.get(key) != fresh.get(key)}
+        self._time = asyncio.get_running_loop().time
+        self._seen = {key: (self._time(), False) if key in changed else self._seen[key] for key in fresh}
         self._items = fresh
         self._keys = sorted(fresh)
         self.healthy = True
@@ -142,11 +152,12 @@ class StoreCache:
     def _take(self, key: str, value: bytes | None, revision: int) -> None:
         if value is None:
             if self._items.pop(key, None) is not None:
-                del self._keys[bisect_left(self._keys, key)]
+                del self._keys[bisect_left(self._keys, key)], self._seen[key]
             return
         if key not in self._items:
             insort(self._keys, key)
         self._items[key] = KeyValue(key=key, value=value, revision=revision)
+        self._seen[key] = (self._time(), True)
 
     def _announce(self, revision: int, changed: Iterable[str]) -> None:
         self.revision = revision

@@ -228,8 +228,10 @@ class Views:
         found = {}
         for item in self.cache.prefix(prefix):
             failed = self.record(item.key, FailureRecord)
-            if failed and failures.in_force(
-                failed, uid=meta.uid, generation=meta.generation, reset=reset, now=now
+            if (
+                failed
+                and failures.in_force(failed, uid=meta.uid, generation=meta.generation, reset=reset)
+                and not failures.forgotten(failed.failures, now, *self.cache.seen(item.key))
             ):
                 found[item.key.removeprefix(prefix)] = failed.failures
         return found

@@ -51,10 +51,16 @@ def counted(before: Failures, reason: str, message: str, *, now: str, retry: str
     )
 
 
-def in_force(record: FailureRecord, *, uid: str, generation: int, reset: str | None, now: str) -> bool:
-    """Whether the record still says something about the VM as it is now."""
+def in_force(record: FailureRecord, *, uid: str, generation: int, reset: str | None) -> bool:
+    """Whether the record still says something about the VM as it is now, but for its age."""
     same = record.uid == uid and record.generation == generation and record.reset == reset
-    return same and record.failures.count > 0 and not expired(record.failures.last_time, now)
+    return same and record.failures.count > 0
+
+
+def forgotten(failures: Failures, now: str, seen: float, watched: bool) -> bool:
+    """Whether they are too old, for a node that has had their record for `seen` seconds. Another host's clock
+    has dated it, so the date counts only if this node has not `watched` it come."""
+    return seen > FORGET_AFTER or (not watched and expired(failures.last_time, now))
 
 
 def expired(last_time: str, now: str) -> bool:

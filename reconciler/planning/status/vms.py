@@ -156,8 +156,7 @@ def _failed_on(reader: Reader, parts: _Parts) -> list[dict[str, Any]]:
         record = reader.record(key, FailureRecord)
         if record is None:
             continue
-        now, reset = record.failures.last_time, parts.intent.reset_failures
-        if in_force(record, uid=meta.uid, generation=meta.generation, reset=reset, now=now):
+        if in_force(record, uid=meta.uid, generation=meta.generation, reset=parts.intent.reset_failures):
             whose = blame(record.failures.reason).value
             found.append({"node": key.removeprefix(prefix), "blame": whose, **encode(record.failures)})
     return found

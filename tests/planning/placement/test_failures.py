@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from reconciler.planning.placement.desired import Desired, Wish
-from reconciler.planning.placement.failures import ATTEMPTS, blame, counted, expired, in_force
+from reconciler.planning.placement.failures import ATTEMPTS, blame, counted, expired, forgotten, in_force
 from reconciler.planning.placement.master import VmRecords, plan_master
 from reconciler.planning.placement.placing import FailedOn, NodeView
 from reconciler.planning.wall import later
@@ -70,11 +70,14 @@ def test_a_failure_expires_an_hour_after_it_happened_and_one_without_a_time_at_o
 
 def test_a_record_ends_with_its_vm_its_spec_a_retry_and_time() -> None:
     record = FailureRecord(uid="u", generation=1, reset=None, failures=failed(3))
-    assert in_force(record, uid="u", generation=1, reset=None, now=NOW)
-    assert not in_force(record, uid="v", generation=1, reset=None, now=NOW)
-    assert not in_force(record, uid="u", generation=2, reset=None, now=NOW)
-    assert not in_force(record, uid="u", generation=1, reset="id", now=NOW)
-    assert not in_force(record, uid="u", generation=1, reset=None, now=later(NOW, 4000))
+    assert in_force(record, uid="u", generation=1, reset=None)
+    assert not in_force(record, uid="v", generation=1, reset=None)
+    assert not in_force(record, uid="u", generation=2, reset=None)
+    assert not in_force(record, uid="u", generation=1, reset="id")
+    assert forgotten(record.failures, later(NOW, 4000), seen=1.0, watched=False)
+    assert not forgotten(record.failures, later(NOW, 4000), seen=1.0, watched=True)
+    assert not forgotten(record.failures, NOW, seen=1.0, watched=False)
+    assert forgotten(record.failures, NOW, seen=4000.0, watched=True)
 
 
 def test_a_vm_that_its_node_gave_up_goes_elsewhere_and_the_reason_names_the_node() -> None:
