@@ -14,7 +14,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from reconciler.loops.placement.context import MasterContext
-from reconciler.loops.placement.input import migrations_by_vm, read_constraints, read_nodes, read_vm
+from reconciler.loops.placement.input import (
+    ended_migrations,
+    migrations_by_vm,
+    read_constraints,
+    read_nodes,
+    read_vm,
+)
 from reconciler.loops.placement.writes import placed_status
 from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
@@ -390,7 +396,7 @@ class Migrations:
     async def _tidy(self) -> None:
         """Forget the oldest that have ended, with all that was said of them."""
         views = self._context.views
-        ended = sorted((r for r in self._records() if r.phase in ENDED), key=lambda r: (r.finished, r.id))
+        ended = ended_migrations(views)
         for record in ended[: max(0, len(ended) - KEPT)]:
             prefix = keys.migrating(record.id, "")
             said = [item.key for item in views.cache.prefix(prefix)]

@@ -165,7 +165,7 @@ def _tries(views: Views, last: MigrationRecord | None, claim: Claim | None) -> T
         for each in views.records(keys.MIGRATIONS, MigrationRecord).values()
         if (each.drain, each.uid, each.source) == here and each.phase is MigrationPhase.FAILED
     ]
-    ended = dict(sorted((each.target, each.finished) for each in failed))
+    ended = dict(sorted((each.target, _revision(views, each)) for each in failed))
     if not last.drain:
         return Tries(ended=ended)
     unfit = {
@@ -185,19 +185,19 @@ def _copied(views: Views, record: MigrationRecord) -> bool:
 
 def migrations_by_vm(views: Views) -> dict[str, MigrationRecord]:
     """Of each VM the one that is not ended, else the last that was."""
-    found: dict[str, MigrationRecord] = {}
-    for record in views.records(keys.MIGRATIONS, MigrationRecord).values():
-        before = found.get(record.vm)
-        if before is None or _later(record, before):
-            found[record.vm] = record
-    return found
+    records = views.records(keys.MIGRATIONS, MigrationRecord).values()
+    active = sorted((r for r in records if r.phase not in ENDED), key=lambda r: (r.requested, r.id))
+    return {record.vm: record for record in (*ended_migrations(views), *active)}
 
 
-def _later(record: MigrationRecord, before: MigrationRecord) -> bool:
-    def rank(each: MigrationRecord) -> tuple[bool, str, str]:
-        return (each.phase not in ENDED, each.requested, each.id)
+def ended_migrations(views: Views) -> list[MigrationRecord]:
+    """In the order in which the store took their ends: their dates are of clocks that may be wrong."""
+    ended = (r for r in views.records(keys.MIGRATIONS, MigrationRecord).values() if r.phase in ENDED)
+    return sorted(ended, key=lambda r: (_revision(views, r), r.finished, r.id))
 
-    return rank(record) > rank(before)
+
+def _revision(views: Views, record: MigrationRecord) -> int:
+    return views.cache.revision_of(keys.migration(record.id))
 
 
 def _homes(views: Views, name: str, vm: VirtualMachineSpec) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from reconciler.planning.packing.demands import NamedConstraint, NodeView
 from reconciler.planning.packing.plans import Balancing, Kind, Mode, Policy, first_refused, plan
 from reconciler.planning.placement.eviction import Guest, Way, way_of
-from reconciler.planning.wall import later
+from reconciler.planning.wall import ahead, later
 from reconciler.resources.codec import encode
 from reconciler.resources.infrastructure import BalancePolicy
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord
@@ -51,7 +51,7 @@ def resting(migrations: Iterable[MigrationRecord], policy: BalancePolicy, now: s
     """Who rests now, as far as it is on record. One whose migration failed rests for two hold-downs, twice as
     long after each further failure: so there is time for a run without it, however hopeless it is."""
     moved, failures, tried = set[str](), dict[str, int](), dict[str, MigrationRecord]()
-    ended = (record for record in migrations if record.phase in ENDED and record.finished)
+    ended = (r for r in migrations if r.phase in ENDED and r.finished and not ahead(r.finished, now))
     for record in sorted(ended, key=lambda r: (r.finished, r.id)):
         well = record.phase is MigrationPhase.SUCCEEDED
         failures[record.vm] = 0 if well else failures.get(record.vm, 0) + 1

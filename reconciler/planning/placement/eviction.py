@@ -37,10 +37,10 @@ LAST_TO_GO = 2**40
 class Tries:
     """How its live migrations have failed in the drain that the VM's node is in. `last`: the last one, in
     words; `vain`: that speaks against all others too; `unfit`: the nodes that did not take it. `ended`:
-    by target, when the last one to it failed; also outside of a drain."""
+    by target, the store's revision when the last one to it failed; also outside of a drain."""
 
     last: str = ""
-    ended: Mapping[str, str] = field(default_factory=dict)
+    ended: Mapping[str, int] = field(default_factory=dict)
     vain: bool = False
     unfit: Mapping[str, FailedOn] = field(default_factory=dict)
 
@@ -213,11 +213,11 @@ def _whatever(guest: Guest) -> Guest:
     return replace(guest, tries=replace(guest.tries, vain=True, unfit={}))
 
 
-def _rank(ways: Sequence[tuple[Guest, str]]) -> tuple[str, int]:
+def _rank(ways: Sequence[tuple[Guest, str]]) -> tuple[int, int]:
     """Of VMs that go as one, each with its target: the important first. A migration that has failed goes to
     the end of the queue, or it might take every turn."""
-    failed = (guest.tries.ended.get(to, "") for guest, to in ways if way_of(guest)[0] is Way.MIGRATE)
-    return max(failed, default=""), -max(guest.demand.priority for guest, _ in ways)
+    failed = (guest.tries.ended.get(to, 0) for guest, to in ways if way_of(guest)[0] is Way.MIGRATE)
+    return max(failed, default=0), -max(guest.demand.priority for guest, _ in ways)
 
 
 class _Turns:
@@ -243,7 +243,7 @@ class _Turns:
         for step in steps:
             turns.setdefault(step.turn, []).append(step)
 
-        def rank(turn: int) -> tuple[str, int, int]:
+        def rank(turn: int) -> tuple[int, int, int]:
             return *_rank([(guests[step.vm], step.target or "") for step in turns[turn]]), turn
 
         found: list[Step] = []

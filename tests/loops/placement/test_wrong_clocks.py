@@ -1,14 +1,16 @@
-"""A VM fails on a node whose wall clock is far from the master's."""
+"""Starts and migrations fail while a wall clock is far from the others, or from what it said before."""
 
 from collections.abc import Iterator
 
 import pytest
 
+from reconciler.loops.migration import master
 from reconciler.planning.placement import failures
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults
+from reconciler.sim.guests.wire import Stage
 from reconciler.sim.world import World
-from tests.loops.power.test_drains import Site, manifest
+from tests.loops.power.test_drains import Site, manifest, migrations
 
 DAY = 86400.0
 
@@ -68,3 +70,19 @@ def test_a_node_that_is_ahead_is_tried_again_in_time(site, monkeypatch, new_mast
     site.world.run_for(20.0)
     assert site.owner("web") == "r2"
     site.world.run_until(lambda: site.owner("web") == "r3", 90.0, "its failures are forgotten")
+
+
+@pytest.mark.parametrize("kept", [1, 50])
+def test_a_migration_that_is_dated_ahead_hides_no_failure_of_a_later_one(site, monkeypatch, kept):
+    monkeypatch.setattr(master, "KEPT", kept)
+    site.run("web")
+    site.world.node("r1").jump(DAY)
+    site.ask("r1", NodeVerb.UNCORDON, "r2")
+    site.ask("r1", NodeVerb.DRAIN, "r3")
+    site.world.run_until(lambda: site.drain("r3").get("phase") == "Drained", 30.0, "it has migrated")
+    site.world.node("r1").jump(-DAY)
+    site.cluster.wire.breaks["web"] = Stage.HOLD
+    site.ask("r1", NodeVerb.UNCORDON, "r3")
+    site.ask("r1", NodeVerb.DRAIN, "r2")
+    site.world.run_until(lambda: site.owner("web") == "r3", 30.0, "it is restarted instead")
+    assert [each.phase for each in migrations(site) if each.source == "r2"] == ["Failed"]

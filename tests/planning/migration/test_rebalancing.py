@@ -217,6 +217,12 @@ def ended(vm: str, phase: MigrationPhase, minute: int) -> MigrationRecord:
     return replace(migration(vm, phase, "why"), id=f"{vm}-{minute}", finished=at)
 
 
+@pytest.mark.parametrize("phase", [MigrationPhase.SUCCEEDED, MigrationPhase.FAILED])
+def test_no_vm_rests_until_a_date_that_a_wrong_clock_has_written(phase) -> None:
+    found = resting([ended("a", phase, 0)], BalancePolicy(), "2025-01-01T12:00:00Z")
+    assert (found.moved, found.failed) == (set(), {})
+
+
 def test_vms_rest_after_a_move_and_longer_after_each_failure() -> None:
     policy = BalancePolicy(hold_down_seconds=60, rest_seconds=600)
 

@@ -193,11 +193,11 @@ def test_returns_count_among_those_that_leave_a_drained_node_at_once():
 @pytest.mark.parametrize(
     ("strategy", "of_a", "of_b", "first"),
     [
-        (LIVE, {"r2": "12:00"}, {}, "b"),
-        (LIVE, {"r2": "12:00"}, {"r2": "11:00"}, "b"),
-        (LIVE, {"r2": "12:00"}, {"r2": "13:00"}, "a"),
-        (LIVE, {"r3": "12:00"}, {}, "a"),
-        (EvictionStrategy.STOP, {"r2": "12:00"}, {}, "a"),
+        (LIVE, {"r2": 12}, {}, "b"),
+        (LIVE, {"r2": 12}, {"r2": 11}, "b"),
+        (LIVE, {"r2": 12}, {"r2": 13}, "a"),
+        (LIVE, {"r3": 12}, {}, "a"),
+        (EvictionStrategy.STOP, {"r2": 12}, {}, "a"),
     ],
 )
 def test_only_the_same_migration_again_goes_to_the_end_of_the_queue(pair, strategy, of_a, of_b, first):
