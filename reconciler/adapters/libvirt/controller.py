@@ -14,6 +14,7 @@ from reconciler.adapters.libvirt.connection.link import Link
 from reconciler.adapters.libvirt.connection.outstanding import Outstanding
 from reconciler.adapters.libvirt.guests.console import LibvirtConsole
 from reconciler.adapters.libvirt.guests.files import Files
+from reconciler.adapters.libvirt.guests.isolating import Pauses
 from reconciler.adapters.libvirt.guests.looking import devices, endings
 from reconciler.adapters.libvirt.guests.looking.details import DetailsCache
 from reconciler.adapters.libvirt.guests.looking.domains import Reader
@@ -84,6 +85,7 @@ class LibvirtController:
             cache=self._cache,
             processes=processes,
             outstanding=Outstanding(),
+            pauses=Pauses(self._cache.forget),
             hints=self._hints,
             ends=self._ends,
             profile=self._host.profile,

@@ -7,7 +7,7 @@ proof of death, and `destroy`, which ends a domain by its UUID or not at all.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 import libvirt
 
@@ -23,12 +23,11 @@ from reconciler.adapters.libvirt.guests.looking import endings
 from reconciler.adapters.libvirt.guests.looking.details import (
     ARRIVED_KEY,
     ARRIVED_NAMESPACE,
-    ISOLATED_KEY,
-    ISOLATED_NAMESPACE,
     STARTING_KEY,
     STARTING_NAMESPACE,
     DetailsCache,
     marked_starting,
+    set_mark,
 )
 from reconciler.adapters.libvirt.guests.looking.domains import Reader, by_name, by_uuid, is_active, namesake
 from reconciler.adapters.libvirt.guests.looking.processes import Processes
@@ -63,8 +62,7 @@ _WITHOUT_AGENT = libvirt.VIR_DOMAIN_SHUTDOWN_ACPI_POWER_BTN
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lifecycle:
-    """`profile` gives the host's profile within a timeout, `processor` the CPU that a VM gets. `isolating`:
-    domains between mark and pause."""
+    """`profile` gives the host's profile within a timeout, `processor` the CPU that a VM gets."""
 
     link: Link
     options: Options
@@ -77,7 +75,7 @@ class Lifecycle:
     ends: Ends
     profile: Callable[[float], Awaitable[HostProfile]]
     processor: Callable[[StartRequest, float], Awaitable[str]]
-    isolating: set[str] = field(default_factory=set)
+    pauses: isolating.Pauses
 
     async def render(self, request: StartRequest, *, timeout: float) -> Definition:
         """See ResourceController. ControllerUnavailable while the host's abilities are not known."""
@@ -138,7 +136,7 @@ class Lifecycle:
     async def isolate(self, name: str, *, timeout: float) -> None:
         """See Isolator. QEMU stops the processors at once, and answers when its disks have: on a host that is
         cut off, not before it is back. QEMU 10 does not even say "paused" until then."""
-        if name in self.isolating:
+        if name in self.pauses.under_way:
             raise ControllerUnavailable(f"the pause of {name} waits for its disks")
         await self.link.run_apart(
             lambda connection, ticket: self._isolate(connection, ticket, name),
@@ -260,9 +258,8 @@ class Lifecycle:
                 self._unmark(domain, ticket)  # whoever resumed it did not come so far
             if seen.phase is DomainPhase.RUNNING and self.cache.has_arrived(domain.UUIDString()):
                 self._unmark_arrived(domain, ticket)
-            running = seen.phase is DomainPhase.RUNNING and name not in self.isolating
-            if running and self.cache.is_isolated(domain.UUIDString()):
-                self._unmark_isolated(domain, ticket)
+            if seen.phase is DomainPhase.RUNNING and self.cache.is_isolated(domain.UUIDString()):
+                self.pauses.unmark(domain, ticket)
             if uid in ("", domain.UUIDString()):
                 return seen
         # Another domain of its name does not show that the one that is asked for is gone.
@@ -361,19 +358,18 @@ class Lifecycle:
                 # paused, and nobody would ever start it.
                 self._unmark(domain, ticket)
                 self._unmark_arrived(domain, ticket)
-                self._unmark_isolated(domain, ticket)
+                self.pauses.unmark(domain, ticket)
         except libvirt.libvirtError as error:
             if not failures.is_answer(error):
                 self.outstanding.lose(call)
             raise
 
     def _isolate(self, connection: libvirt.virConnect, ticket: Ticket, name: str) -> None:
-        self.isolating.add(name)
+        self.pauses.under_way.add(name)
         try:
-            domain = _active(connection, name)
-            isolating.isolate(domain, ticket, lambda: self.cache.forget(domain.UUIDString()))
+            self.pauses.isolate(_active(connection, name), ticket)
         finally:
-            self.isolating.discard(name)
+            self.pauses.under_way.discard(name)
 
     def _change(
         self,
@@ -396,15 +392,13 @@ class Lifecycle:
             self.cache.forget(domain.UUIDString())
 
     def _unmark_arrived(self, domain: libvirt.virDomain, ticket: Ticket) -> None:
-        _clear_mark(domain, ticket, ARRIVED_KEY, ARRIVED_NAMESPACE)
-        self.cache.forget(domain.UUIDString())
-
-    def _unmark_isolated(self, domain: libvirt.virDomain, ticket: Ticket) -> None:
-        _clear_mark(domain, ticket, ISOLATED_KEY, ISOLATED_NAMESPACE)
+        ticket.step()
+        set_mark(domain, ARRIVED_KEY, ARRIVED_NAMESPACE, None)
         self.cache.forget(domain.UUIDString())
 
     def _unmark(self, domain: libvirt.virDomain, ticket: Ticket) -> None:
-        _clear_mark(domain, ticket, STARTING_KEY, STARTING_NAMESPACE)
+        ticket.step()
+        set_mark(domain, STARTING_KEY, STARTING_NAMESPACE, None)
         self.cache.forget(domain.UUIDString())
 
     def _shutdown(self, connection: libvirt.virConnect, ticket: Ticket, name: str, timeout: float) -> None:
@@ -460,19 +454,3 @@ def _reset(connection: libvirt.virConnect, ticket: Ticket, name: str) -> None:
     domain = _active(connection, name)
     ticket.step()
     domain.reset()
-
-
-def _clear_mark(domain: libvirt.virDomain, ticket: Ticket, key: str, namespace: str) -> None:
-    """After a resume: from here on a pause is somebody's wish."""
-    ticket.step()
-    try:
-        domain.setMetadata(
-            libvirt.VIR_DOMAIN_METADATA_ELEMENT,
-            None,
-            key,
-            namespace,
-            libvirt.VIR_DOMAIN_AFFECT_LIVE,
-        )
-    except libvirt.libvirtError as error:
-        if error.get_error_code() != libvirt.VIR_ERR_NO_DOMAIN_METADATA:
-            raise

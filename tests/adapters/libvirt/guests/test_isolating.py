@@ -9,7 +9,7 @@ import libvirt
 import pytest
 
 from reconciler.adapters.libvirt.connection.workers import Ticket
-from reconciler.adapters.libvirt.guests.isolating import isolate
+from reconciler.adapters.libvirt.guests.isolating import Pauses
 
 
 @dataclass
@@ -19,6 +19,11 @@ class Domain:
     operation: int | None = None
     runs: bool = True
     done: list[str] = field(default_factory=list)
+
+    def name(self) -> str:
+        return "web"
+
+    UUIDString = name
 
     def state(self) -> tuple[int, int]:
         return (libvirt.VIR_DOMAIN_RUNNING if self.runs else libvirt.VIR_DOMAIN_PAUSED, 0)
@@ -52,5 +57,5 @@ class Domain:
 async def test_a_pause_is_marked_but_never_waits_for_a_migration(domain: Domain, expected: list[str]) -> None:
     loop = asyncio.get_running_loop()
     ticket = Ticket(work=lambda _: None, loop=loop, future=loop.create_future(), ended=lambda: None)
-    isolate(domain, ticket, lambda: domain.done.append("read anew"))
+    Pauses(lambda _: domain.done.append("read anew")).isolate(domain, ticket)
     assert domain.done == expected

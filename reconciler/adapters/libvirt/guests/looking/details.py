@@ -218,6 +218,17 @@ def _mark(domain: libvirt.virDomain, namespace: str) -> str:
         raise
 
 
+def set_mark(domain: libvirt.virDomain, key: str, namespace: str, element: str | None) -> None:
+    """Put that element into the metadata of an active domain; None takes it out. Raises libvirtError."""
+    try:
+        domain.setMetadata(
+            libvirt.VIR_DOMAIN_METADATA_ELEMENT, element, key, namespace, libvirt.VIR_DOMAIN_AFFECT_LIVE
+        )
+    except libvirt.libvirtError as error:
+        if error.get_error_code() != libvirt.VIR_ERR_NO_DOMAIN_METADATA:
+            raise
+
+
 def marked_starting(document: str) -> str:
     """The definition with the mark of a domain that was never resumed. Raises DomainXmlInvalid."""
     return _marked(document, STARTING_KEY, STARTING_NAMESPACE)
