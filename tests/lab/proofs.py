@@ -167,7 +167,13 @@ class Proofs(Watched):
         def counted() -> bool:
             return all((self.boots(vm) or [nothing])[-1].last >= begun[vm].last + more for vm in vms)
 
-        self.until(counted, f"all count on from {begun}")
+        try:
+            self.until(counted, f"all count on from {begun}")
+        except cluster.LabFailed as error:
+            for vm in vms:
+                status = (self._object(vm) or {}).get("status", {})
+                error.add_note(f"{vm}: {self.boots(vm)[-1:]}, {status.get('phase')}: {status.get('message')}")
+            raise
         return {vm: self.last(vm) for vm in vms}
 
     def restarts(self, vm: str, after: Boot, on: str = "") -> Boot:
