@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 
 from reconciler.loops.assembly import Node
-from reconciler.loops.placement.input import read_vm
+from reconciler.loops.placement.input import migrations_by_vm, read_vm
 from reconciler.loops.status.liveness import Liveness
 from reconciler.loops.store.views import Views
 from reconciler.planning.membership.liveness import Standing
 from reconciler.planning.placement.capacity import refusal, total, usable
+from reconciler.planning.placement.master import VmRecords
 from reconciler.planning.status.placement_view import Here, NodeFacts, PlacementView, VmFacts, placement_view
 from reconciler.ports.controller import Controller
 from reconciler.resources import keys
@@ -70,14 +72,13 @@ def _vms(views: Views, now: str) -> list[VmFacts]:
         claim = views.record(item.key, Claim)
         if claim is None or claim.node:
             names.add(item.key.removeprefix(keys.CLAIMS))
-    power = views.power_on()
-    return [_vm(views, name, power_on=power, now=now) for name in sorted(names)]
+    read = partial(read_vm, views, power_on=views.power_on(), now=now, migrations=migrations_by_vm(views))
+    return [_vm(views, name, read(name)) for name in sorted(names)]
 
 
-def _vm(views: Views, name: str, *, power_on: bool, now: str) -> VmFacts:
+def _vm(views: Views, name: str, records: VmRecords | None) -> VmFacts:
     kind = Kind.VIRTUAL_MACHINE
     master = views.record(keys.master_status(kind, name), MasterStatus)
-    records = read_vm(views, name, power_on=power_on, now=now)
     mine = master is not None and records is not None and master.uid == records.metadata.uid
     return VmFacts(
         name=name,

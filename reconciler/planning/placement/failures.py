@@ -36,7 +36,7 @@ def blame(reason: str) -> Blame:
 
 def counted(before: Failures, reason: str, message: str, *, now: str, retry: str) -> Failures:
     """The failures after one more at `now`, which is tried again at `retry` (wall-clock times)."""
-    if before.last_time and between(before.last_time, now, otherwise=math.inf) > FORGET_AFTER:
+    if before.last_time and expired(before.last_time, now):
         before = Failures()
     on_node = before.on_node + (blame(reason) is Blame.NODE)
     return Failures(
