@@ -62,6 +62,7 @@ def vm(request: pytest.FixtureRequest) -> Callable[..., StartRequest]:
     """A request for a guest that counts, or with the mark `linux` for the small Linux; `disks` as
     `StartRequest` has them."""
     guest = request.getfixturevalue("guest_image" if request.node.get_closest_marker("linux") else "counter")
+    own = uuid.uuid4()  # a QEMU is known by its UUID on the whole machine, where other tests run too
 
     def make(name: str, *, disks: tuple[AttachedDisk, ...] = (), **spec: Any) -> StartRequest:
         boot = Boot(
@@ -74,7 +75,7 @@ def vm(request: pytest.FixtureRequest) -> Callable[..., StartRequest]:
         fields.setdefault("interfaces", (Interface(name="net"),))
         return StartRequest(
             name=name,
-            uid=str(uuid.uuid5(uuid.NAMESPACE_URL, name)),
+            uid=str(uuid.uuid5(own, name)),
             cluster_uid=CLUSTER,
             node=NODE,
             generation=1,
