@@ -14,6 +14,7 @@ import libvirt
 
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.workers import Ticket
+from reconciler.adapters.libvirt.guests.looking.details import set_mark
 from reconciler.adapters.libvirt.guests.looking.domains import by_name, is_active
 from reconciler.domainxml import metadata
 from reconciler.domainxml.adopting.rest import VARIABLES
@@ -147,11 +148,7 @@ def give_back(connection: libvirt.virConnect, ticket: Ticket, name: str, uid: st
         domain.setAutostart(1)
     if is_active(domain):
         ticket.step()
-        try:
-            domain.setMetadata(_ELEMENT, None, metadata.PREFIX, metadata.NAMESPACE, _LIVE)
-        except libvirt.libvirtError as error:
-            if error.get_error_code() != libvirt.VIR_ERR_NO_DOMAIN_METADATA:
-                raise
+        set_mark(domain, metadata.PREFIX, metadata.NAMESPACE, None)
     kept.unlink(missing_ok=True)
 
 
