@@ -6,6 +6,7 @@ import gc
 import importlib.util
 import signal
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -34,6 +35,14 @@ chromium = _fixtures.browser.chromium
 visit = _fixtures.browser.visit
 counter = _fixtures.counter
 private_ceph = _fixtures.private_ceph
+
+
+@pytest.fixture
+def free_port() -> Iterator[int]:
+    from reconciler.testing.tcp_ports import reserved_port  # after register_assert_rewrite
+
+    with reserved_port() as port:
+        yield port
 
 
 @pytest.fixture

@@ -16,6 +16,7 @@ from reconciler.adapters.membership import MeshOptions, MeshTransport, TlsFiles
 from reconciler.adapters.membership.trust.options import Limits
 from reconciler.ports.clock import Clock
 from reconciler.ports.transport import Endpoint, Transport
+from reconciler.testing.tcp_ports import reserved_port
 
 HERE = "127.0.0.1"
 SECRET = b"not a secret at all, this is a test"
@@ -75,9 +76,9 @@ async def running(*given: MeshOptions) -> AsyncIterator[list[Running]]:
 class Relay:
     """Carries what one node sends to another, and back. Listens only while the other one's daemon runs."""
 
-    def __init__(self, to: Running) -> None:
+    def __init__(self, to: Running, port: int = 0) -> None:
         self.to = to
-        self.port = 0
+        self.port = port
         self._passing = asyncio.Event()
         self._passing.set()
         self._server: asyncio.Server | None = None
@@ -138,14 +139,23 @@ class RelayedMesh:
 
     def __init__(self, names: Sequence[str], certificates: Path | None) -> None:
         self.clock: Clock = SystemClock()
-        self.nodes = {name: Running(options(name, certificates)) for name in names}
-        self._relays = {
-            (one, other): Relay(self.nodes[other]) for one in names for other in names if one != other
+        self._ports = contextlib.ExitStack()
+        self.nodes = {
+            name: Running(replace(options(name, certificates), port=self._port())) for name in names
         }
+        self._relays = {
+            (one, other): Relay(self.nodes[other], self._port())
+            for one in names
+            for other in names
+            if one != other
+        }
+
+    def _port(self) -> int:
+        return self._ports.enter_context(reserved_port())
 
     async def open(self) -> None:
         for node in self.nodes.values():
-            node.options = replace(node.options, port=await node.listening())
+            await node.listening()
         for relay in self._relays.values():
             await relay.open()
 
@@ -155,6 +165,7 @@ class RelayedMesh:
         for relay in self._relays.values():
             relay.heal()
             await relay.close()
+        self._ports.close()
 
     def transport(self, node: str) -> Transport:
         return self.nodes[node].transport

@@ -436,6 +436,10 @@ def _free_ports(address: str) -> int:
             for port in range(first, first + _PORTS):
                 probe = probes.enter_context(socket.socket())
                 probe.bind((address, port))
+            # Ceph takes them seconds later: a name tells other tests of that, as long as this process lives.
+            claim = probes.enter_context(socket.socket(socket.AF_UNIX))
+            claim.bind(f"\0vcl-test-ceph-{first}")
+            claim.detach()
             return first
     raise CephFailed(f"no {_PORTS} free ports in a row between 12000 and 32000")
 

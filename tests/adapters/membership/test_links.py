@@ -325,9 +325,12 @@ async def test_without_an_address_it_listens_on_all() -> None:
 
 
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
-async def test_the_end_comes_with_a_full_line_and_leaves_nothing(tls: bool, certificates: Path) -> None:
+async def test_the_end_comes_with_a_full_line_and_leaves_nothing(
+    tls: bool, certificates: Path, free_port: int
+) -> None:
     before = asyncio.all_tasks()
     given = [options(name, certificates if tls else None) for name in "abc"]
+    given[0] = replace(given[0], port=free_port)
     async with running(*given) as nodes:
         for node in nodes:
             node.transport.connect({peer.options.node: at(peer) for peer in nodes})

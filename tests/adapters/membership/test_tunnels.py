@@ -54,9 +54,9 @@ class Pair:
 
 
 @pytest.fixture
-async def pair(tmp_path: Path) -> AsyncIterator[Pair]:
+async def pair(tmp_path: Path, free_port: int) -> AsyncIterator[Pair]:
     api = tmp_path / "api.sock"
-    given = replace(options("m"), api=api, limits=replace(IMPATIENT, tunnels=2))
+    given = replace(options("m"), port=free_port, api=api, limits=replace(IMPATIENT, tunnels=2))
     async with running(options("a"), given) as (a, m):
         await know_each_other(a, m)
         made = Pair(a=a, m=m, api=api, tunnels=[])

@@ -134,7 +134,7 @@ async def test_what_cannot_be_is_told_and_disturbs_no_other_message(to: Recipien
         await Couriers("r1").deliver(to, NOTICE)
 
 
-async def test_a_webhook_gets_json_and_its_path_stays_secret(unused_tcp_port: int) -> None:
+async def test_a_webhook_gets_json_and_its_path_stays_secret(free_port: int) -> None:
     taken: list[str] = []
 
     async def take(request: web.Request) -> web.Response:
@@ -145,8 +145,8 @@ async def test_a_webhook_gets_json_and_its_path_stays_secret(unused_tcp_port: in
     app.router.add_post("/{path}", take)
     runner = web.AppRunner(app)
     await runner.setup()
-    await web.TCPSite(runner, "127.0.0.1", unused_tcp_port).start()
-    url = f"http://127.0.0.1:{unused_tcp_port}"
+    await web.TCPSite(runner, "127.0.0.1", free_port).start()
+    url = f"http://127.0.0.1:{free_port}"
     await Couriers("r1").deliver(Recipient(webhook=f"{url}/right"), NOTICE)
     assert json.loads(taken[0])["text"] == f"{NOTICE.subject}\n{NOTICE.text}"
     with pytest.raises(NotDelivered) as refused:

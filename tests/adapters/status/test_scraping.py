@@ -25,13 +25,11 @@ async def metrics() -> str:
 
 
 @pytest.fixture
-def options(tmp_path: Path) -> ScrapeOptions:
+def options(tmp_path: Path, free_port: int) -> ScrapeOptions:
     token = tmp_path / "token"
     token.touch(0o600)
     token.write_text(f"{TOKEN}\n")
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    return ScrapeOptions(bind="127.0.0.1", port=port, token_file=token)
+    return ScrapeOptions(bind="127.0.0.1", port=free_port, token_file=token)
 
 
 @asynccontextmanager

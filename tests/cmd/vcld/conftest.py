@@ -12,12 +12,14 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from reconciler.adapters.membership.trust.pki import make_ca, make_node_certificate
+from reconciler.testing.tcp_ports import reserved_port
 
 cluster = sys.modules["vcl_lab_cluster"]
 BIN = Path(sys.executable).parent
@@ -47,6 +49,10 @@ class Node:
         self.options: dict[str, Any] = {"dummy": {}}
         self.program: list[str | Path] = [BIN / "vcld"]
         self.process: subprocess.Popen[bytes] | None = None
+        self.ports = ExitStack()
+
+    def free_port(self) -> int:
+        return self.ports.enter_context(reserved_port())
 
     def configure(self) -> None:
         self.config.write_text(
@@ -97,7 +103,7 @@ class Node:
         (place / "pki").mkdir()
         make_ca(place / "pki")
         pair = make_node_certificate(place / "pki", "r1", ["127.0.0.1"])
-        (port,) = free_ports(1)
+        port = self.free_port()
         files = {"certFile": str(pair.certificate), "keyFile": str(pair.key)}
         self.settings["api"] = {"bind": "127.0.0.1", "port": port, **files}
         self.url, self.ca = f"https://127.0.0.1:{port}", place / "pki/ca.crt"
@@ -166,15 +172,14 @@ def three(tmp_path: Path) -> Iterator[tuple[Node, ...]]:
     secret = tmp_path / "secret"
     secret.write_text(secrets.token_hex(32) + "\n")
     secret.chmod(0o600)
-    ports = free_ports(3)
     made = tuple(Node(tmp_path / name, name) for name in ("r1", "r2", "r3"))
-    for rank, (each, port) in enumerate(zip(made, ports, strict=True)):
+    for rank, each in enumerate(made):
         each.root.mkdir()
         each.settings = {
             "rank": rank,
             "address": "127.0.0.1",
             "store": {"type": "sqlite", "path": str(tmp_path / "store.db")},
-            "mesh": {"tls": "off", "port": port, "bind": "127.0.0.1", "secretFile": str(secret)},
+            "mesh": {"tls": "off", "port": each.free_port(), "bind": "127.0.0.1", "secretFile": str(secret)},
         }
     yield made
     for each in made:
@@ -185,12 +190,5 @@ def _end(node: Node) -> None:
     if node.process is not None:
         node.process.kill()
         node.process.wait(20)
+    node.ports.close()
     cluster.no_traceback(node.root / "log")
-
-
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import shutil
 import signal
-import socket
 import sqlite3
 import sys
 import uuid
@@ -305,8 +304,7 @@ def test_the_metrics_tell_of_the_cluster(node) -> None:
 
 
 def test_prometheus_reads_them_at_a_port_once_there_is_a_token(node, tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = node.free_port()
     token = tmp_path / "token"
     node.settings = {"metrics": {"bind": "127.0.0.1", "port": port, "tokenFile": str(token)}}
     node.start()

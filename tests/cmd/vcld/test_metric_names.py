@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import socket
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
@@ -59,9 +58,7 @@ def page(node, tmp_path: Path) -> str:
     secret.write_text("0123456789abcdef")
     files = {"caFile": tmp_path / "ca.crt", "certFile": pair.certificate, "keyFile": pair.key}
     mesh = {"bind": "127.0.0.1", "secretFile": str(secret), **{key: str(path) for key, path in files.items()}}
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    node.settings = {"address": "127.0.0.1", "mesh": {"port": port, **mesh}}
+    node.settings = {"address": "127.0.0.1", "mesh": {"port": node.free_port(), **mesh}}
     node.start()
     node.save("web")
     node.until(lambda: "vcl_vm_cpu_seconds_total" in node.metrics() and "_loss_" in node.metrics())

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 import ssl
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -72,15 +71,13 @@ class Elsewhere:
 
 
 @pytest.fixture
-async def elsewhere(api: Any, certificate: tuple[Pair, Path]) -> AsyncIterator[Elsewhere]:
+async def elsewhere(api: Any, certificate: tuple[Pair, Path], free_port: int) -> AsyncIterator[Elsewhere]:
     own, authority = certificate
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        number = free.getsockname()[1]
-    options = PortOptions(bind="127.0.0.1", port=number, certificate=own.certificate, key=own.key)
+    options = PortOptions(bind="127.0.0.1", port=free_port, certificate=own.certificate, key=own.key)
     port = HttpsPort(options, api.runner.server, api.users, api.runner.app[STOPPING])
     serving = asyncio.create_task(port.run())
     await asyncio.sleep(0)
-    found = Elsewhere(api, number, authority)
+    found = Elsewhere(api, free_port, authority)
     yield found
     await found.http.close()
     serving.cancel()

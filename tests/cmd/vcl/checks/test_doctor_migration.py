@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -26,9 +25,8 @@ WITH_SASL = Path("/etc/sasl2/libvirt.conf").exists()
 class Host:
     """Its libvirtd is that of a user without rights, on loopback, with libvirt's own test driver."""
 
-    def __init__(self, root: Path) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            self.port = probe.getsockname()[1]
+    def __init__(self, root: Path, port: int) -> None:
+        self.port = port
         self.machine = Machine(root=root)
 
     def doctor(self) -> Finding:
@@ -59,8 +57,10 @@ class Host:
         return not self.machine.dial("127.0.0.1", self.port)
 
 
-def test_who_does_as_told_gets_a_libvirtd_that_starts_and_lets_the_others_in(tmp_path: Path) -> None:
-    host = Host(tmp_path)
+def test_who_does_as_told_gets_a_libvirtd_that_starts_and_lets_the_others_in(
+    tmp_path: Path, free_port: int
+) -> None:
+    host = Host(tmp_path, free_port)
     closed = host.doctor()
     with host.set_up_as(closed):
         locked = host.doctor()

@@ -9,7 +9,7 @@ import stat
 import subprocess
 import sys
 import time
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -40,7 +40,7 @@ class Host:
     root: Path
     tag: str
     ceph: Any
-    port: int = field(default_factory=lambda: free_port())
+    port: int
 
     @property
     def vcl(self) -> Path:
@@ -70,15 +70,8 @@ class Host:
         return {str(path): path.read_bytes() for path in self.root.rglob("*") if path.is_file()}
 
 
-def free_port() -> int:
-    """One that nobody listens on now, on any address."""
-    with socket.socket() as probe:
-        probe.bind(("", 0))
-        return int(probe.getsockname()[1])
-
-
-def make_host(root: Path, tag: str, ceph: Any) -> Host:
-    host = Host(root=root, tag=tag, ceph=ceph)
+def make_host(root: Path, tag: str, ceph: Any, port: int) -> Host:
+    host = Host(root=root, tag=tag, ceph=ceph, port=port)
     host.conf.parent.mkdir(parents=True)
     text = ceph.conf.read_text().replace(f"{ceph.dir}/ceph.$name", f"{host.conf.parent}/ceph.$name")
     host.conf.write_text(text)
@@ -86,10 +79,10 @@ def make_host(root: Path, tag: str, ceph: Any) -> Host:
 
 
 @pytest.fixture
-def host(tmp_path: Path, private_ceph: Any, request: pytest.FixtureRequest) -> Host:
+def host(tmp_path: Path, private_ceph: Any, request: pytest.FixtureRequest, free_port: int) -> Host:
     """A host without anything but Ceph's configuration."""
     tag = "".join(char for char in request.node.name if char.isalnum())[-40:]
-    return make_host(tmp_path / "r1", tag, private_ceph)
+    return make_host(tmp_path / "r1", tag, private_ceph, free_port)
 
 
 def members(host: Host) -> dict[str, Any]:
@@ -266,7 +259,7 @@ def test_without_tls_there_is_no_authority(vcl: Any, host: Host) -> None:
 def founded(vcl: Any, host: Host, tmp_path: Path) -> tuple[Host, Host]:
     """The first node, and another host that has nothing."""
     assert vcl(*host.with_admin().init(*THREE)).code == 0
-    return host, make_host(tmp_path / "r2", host.tag, host.ceph)
+    return host, make_host(tmp_path / "r2", host.tag, host.ceph, host.port)
 
 
 @pytest.mark.ceph
@@ -358,9 +351,7 @@ def test_a_port_that_is_taken_is_found_before_anything_is_written(
     vcl: Any, founded: tuple[Host, Host]
 ) -> None:
     first, second = founded
-    with socket.socket() as taken:
-        taken.bind(("127.0.0.2", first.port))
-        taken.listen()
+    with socket.create_server(("127.0.0.2", first.port)):
         words = ("join", str(first.vcl / "join/r2.vcl"), "--node", "r2", "--directory", str(second.vcl))
         result = vcl(*words)
     assert result.code == 1
@@ -460,7 +451,7 @@ def test_nodes_that_were_made_and_joined_elect_the_first_one(
     vcl: Any, founded: tuple[Host, Host], tmp_path: Path
 ) -> None:
     first, second = founded
-    third = make_host(tmp_path / "r3", first.tag, first.ceph)
+    third = make_host(tmp_path / "r3", first.tag, first.ceph, first.port)
     hosts = {"r1": first, "r2": second, "r3": third}
     for name in ("r2", "r3"):
         words = ("--node", name, "--directory", str(hosts[name].vcl))
