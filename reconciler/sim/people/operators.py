@@ -115,8 +115,8 @@ class Operators:
         older = cluster.world.storage.times_put_back > 0
         for vm in VMS:
             intent = load(Intent, stored(cluster, keys.intent(Kind.VIRTUAL_MACHINE, vm)) or b"{}")
-            # What is asked for before an older store has taken a guest over counts as done.
-            if intent.paused or (older and (intent.restart or intent.resume) and vm in paused):
+            # An older store may not know of the pause, and drops the restart or resume that would end it.
+            if intent.paused or (older and vm in paused):
                 ask_of_vm(cluster, self._on(), Verb.RESUME, vm)
         if any(host.orders.stand for host in cluster.hosts.values()):
             self._start(self._on())

@@ -6,12 +6,15 @@ from collections.abc import Iterator
 
 import pytest
 
+from reconciler.planning.guests.intents import Verb
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.people.operators import SPARE, Operators
 from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import running
+from reconciler.sim.scenarios.verbs import ask_of_vm
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import Agenda, World
+from tests.loops.people import put_back
 from tests.sim.site.site import Site
 
 pytestmark = pytest.mark.slow
@@ -60,3 +63,17 @@ def test_after_the_end_they_start_the_cluster_only_when_its_shutdown_has_ended_a
     host.suffer(Faults())
     site.world.run_until(lambda: not operators.at_work and running(site.cluster, "web"), 60.0, "it runs anew")
     assert before not in site.cluster.guests(site.owner())
+
+
+def test_a_pause_that_an_older_store_does_not_know_lasts_until_they_resume_the_guest(site: Site) -> None:
+    cluster, world = site.cluster, site.world
+    cluster.save("r1", "virtualmachine-a.yaml", virtual_machine("a", disk="1Gi"))
+    world.run_until(lambda: running(cluster, "a"), 30.0, "it runs")
+    backup = world.storage.cluster.backup()
+    ask_of_vm(cluster, "r1", Verb.PAUSE, "a")
+    world.run_for(30.0)
+    put_back(cluster, backup)
+    assert not running(cluster, "a")
+    assert world.log.said("paused outside vcl; `vcl resume a` lets it go on")
+    Operators(cluster, 3).begin(Agenda(1.0), 1e9)
+    world.run_until(lambda: running(cluster, "a"), 10.0, "it goes on")
