@@ -36,15 +36,16 @@ class Members:
 
     async def forget(self, name: str) -> None:
         """Take it out. NotFound; ConflictError says why it may not go. Raises StoreError."""
+        cache = self._views.cache
+        member, session = keys.member(name), keys.session(name)
+        compares = {key: cache.revision_of(key) for key in (member, session)}
+        await cache.catch_up()  # after that: a session that is news here has had no time to be heard
         standing = self._standing(name)
         if standing is None:
             raise NotFound(f"node '{name}' is no member of the cluster")
         problem, cure = self._problem(name, standing)
         if problem:
             raise ConflictError(problem, cure=cure)
-        cache = self._views.cache
-        member, session = keys.member(name), keys.session(name)
-        compares = {key: cache.revision_of(key) for key in (member, session)}
         told = (keys.node_status(Kind.NODE, name), keys.intent(Kind.NODE, name))
         gone = [key for key in (member, *told) if cache.get(key) is not None]
         result = await self._writer.commit(compares=compares, deletes=gone)

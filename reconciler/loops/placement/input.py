@@ -104,6 +104,7 @@ def records_of(
         started=_started(views, name, claim),
         needs=needs,
         home_goes=binding is not None and views.node_in_force(binding.node).lets_go,
+        home_deleted=binding is not None and not views.exists(keys.member(binding.node)),
         cannot_migrate=cannot,
         tries=_tries(views, last, claim),
         migration=last if last is not None and last.phase not in ENDED else None,

@@ -1,7 +1,8 @@
 """A node's copy of the store, kept fresh by watching: what every loop on the node decides from.
 
 It may be behind, never wrong in a way that matters: each write compares the revisions it was decided on, so
-a decision from a stale copy is refused by the store and taken again.
+a decision from a stale copy is refused by the store and taken again. That no key says something cannot be
+compared: who decides from that calls `catch_up` first.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from reconciler.ports.store import Store
-from reconciler.resources.errors import StoreError
+from reconciler.resources.errors import StoreError, StoreUnavailable
+from reconciler.resources.keys import SCHEMA
 from reconciler.resources.transactions import Compacted, KeyValue, WatchResult
 
 log = logging.getLogger(__name__)
@@ -21,6 +23,8 @@ Listener = Callable[[frozenset[str]], None]
 
 LOOK = 3.0
 """Seconds that a look after a hint is left alone: the store's deadline ends one without an answer."""
+CATCH_UP = 5.0
+"""Seconds that the copy gets to reach a store which answers."""
 HINT_GRACE = 0.1
 """Seconds that the store's own watch gets, before another node's word of a newer revision is looked into."""
 
@@ -78,6 +82,17 @@ class StoreCache:
         while self.revision < revision:
             moved = self._moved
             await moved.wait()
+
+    async def catch_up(self) -> None:
+        """Return when the copy holds all that the store had at the call. Raises StoreError."""
+        revision = (await self._store.list(SCHEMA)).revision
+        self.hint(revision)
+        try:
+            async with asyncio.timeout(CATCH_UP):
+                await self.wait_for(revision)
+        except TimeoutError:
+            cure = "ask again, or on another node"
+            raise StoreUnavailable("this node's copy of the store is behind", cure=cure) from None
 
     def hint(self, revision: int) -> None:
         """Another node says that the store has reached `revision`: look, if the watch does not tell it."""

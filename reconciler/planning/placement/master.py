@@ -45,6 +45,8 @@ class VmRecords:
     """What its running guest has: the spec that it was started with, and what has come to it since."""
     home_goes: bool = False
     """The node that it is bound to goes down, and it may start elsewhere."""
+    home_deleted: bool = False
+    """The node that it is bound to is no member of the cluster."""
     cannot_migrate: str = ""
     """Why it cannot be migrated live at all; empty when it can."""
     tries: Tries = field(default_factory=Tries)
@@ -160,8 +162,7 @@ def plan_master(
 def _sorted_out(
     vms: Sequence[VmRecords], renamed: Collection[str]
 ) -> tuple[list[Finalise], list[Unbind], list[VmDemand]]:
-    """What has ended, who needs no node any more, and what the others ask for. Nodes that are `renamed` are
-    not fenced, so nothing else takes from them what was to start there."""
+    """What has ended, who needs no node any more, and what the others ask for."""
     finals: list[Finalise] = []
     unbinds: list[Unbind] = []
     demands: list[VmDemand] = []
@@ -170,17 +171,26 @@ def _sorted_out(
         if wish is Wish.DELETED and not (_owned(records) or _purge_left(records) or records.sought):
             finals.append(Finalise(vm=name))
             continue
-        if not _wants(records) and records.binding is not None and not _owned(records):
-            unbinds.append(Unbind(vm=name, reason=records.desired.reason))
-            continue
-        if records.binding is not None and records.binding.node in renamed and not _owned(records):
-            unbinds.append(Unbind(vm=name, reason=f"the host of {records.binding.node} has another name"))
+        if (reason := _unbound_for(records, renamed)) is not None:
+            unbinds.append(Unbind(vm=name, reason=reason))
             continue
         demand = demanded(records)
         if demand is not None:
             demands.append(demand)
             demands += left_behind(records)
     return finals, unbinds, demands
+
+
+def _unbound_for(records: VmRecords, renamed: Collection[str]) -> str | None:
+    """Why its binding ends, if it does. Nodes that are `renamed` or deleted are not fenced, so nothing else
+    takes from them what was to start there."""
+    if records.binding is None or _owned(records):
+        return None
+    if not _wants(records):
+        return records.desired.reason
+    if records.binding.node in renamed:
+        return f"the host of {records.binding.node} has another name"
+    return f"node {records.binding.node} was deleted" if records.home_deleted else None
 
 
 STILL_FITS = "it still fits there as its manifest is now"

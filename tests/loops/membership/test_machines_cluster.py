@@ -365,6 +365,18 @@ def test_a_vm_that_was_to_start_on_a_host_that_is_renamed_starts_all_the_same(si
     assert site.said("vm db: unbound: the host of r3 has another name")
 
 
+def test_a_vm_that_is_bound_to_a_node_just_as_that_is_deleted_starts_elsewhere(site: Site) -> None:
+    site.delete("web")
+    site.until(lambda: not site.owner(), "r3 has no VM")
+    site.cluster.save("r1", "db.yaml", DB.replace(b"pool: local", b"pool: files"))
+    site.until(lambda: site.stored(keys.binding("db"), Binding), "db is to start on r3")
+    site.world.node("r3").kill()
+    site.world.storage.cluster.apply(Txn(id="deletion", deletes=(keys.member("r3"),)))
+    site.until(lambda: site.said("vm db: unbound: node r3 was deleted"), "db is free")
+    site.cluster.save("r1", "db.yaml", DB_ANYWHERE.replace(b"pool: local", b"pool: files"))
+    site.until(lambda: site.running("db"), "db runs")
+
+
 def test_a_host_that_has_booted_under_another_name_may_keep_it_once_its_vms_are_let_go(site: Site) -> None:
     site.world.node("r3").stop()
     site.world.run_for(2.0)

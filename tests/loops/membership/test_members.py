@@ -13,7 +13,7 @@ from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer
 from reconciler.planning.membership.liveness import Standing
 from reconciler.resources import keys
-from reconciler.resources.errors import ConflictError, NotFound
+from reconciler.resources.errors import ConflictError, NotFound, StoreUnavailable
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
 from reconciler.resources.records import Binding, Claim, SchemaRecord, Session, dump
@@ -98,6 +98,42 @@ async def test_a_node_that_comes_back_meanwhile_stays(world: World) -> None:
     await other.txn(Txn(id=world.ids.uuid(), puts=(put,)))
     with pytest.raises(ConflictError, match="has just come back"):
         await forgetting
+
+
+async def behind(world: World) -> tuple[Members, StoreCache]:
+    """Of a node whose copy of the store stands still from here on."""
+    cache = StoreCache(world.store)
+    await cache.step(1.0)
+    return Members(Views(cache), Writer(world.store, cache, world.ids), world.standings.get), cache
+
+
+@pytest.mark.parametrize(
+    ("key", "record", "words"),
+    [
+        (keys.claim("web"), Claim(node="r2"), "owns web"),
+        (keys.binding("web"), Binding(node="r2", uid="u", epoch=1, bound=""), "web are to run on"),
+    ],
+    ids=["claim", "binding"],
+)
+async def test_a_vm_counts_of_which_the_asked_node_has_not_heard_yet(
+    world: World, key, record, words
+) -> None:
+    members, cache = await behind(world)
+    await world.put(key, record)
+    forgetting = asyncio.create_task(members.forget("r2"))
+    await asyncio.sleep(0.01)
+    await cache.step(1.0)
+    with pytest.raises(ConflictError, match=words):
+        await forgetting
+
+
+async def test_a_node_whose_copy_stays_behind_deletes_none(world: World, monkeypatch) -> None:
+    monkeypatch.setattr("reconciler.loops.store.cache.CATCH_UP", 0.01)
+    members, _ = await behind(world)
+    await world.put(keys.claim("web"), Claim(node="r2"))
+    with pytest.raises(StoreUnavailable, match="is behind"):
+        await members.forget("r2")
+    assert await world.store.get([keys.member("r2")])
 
 
 async def test_a_stranger_is_not_found(world: World) -> None:
