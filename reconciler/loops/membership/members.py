@@ -38,8 +38,9 @@ class Members:
         """Take it out. NotFound; ConflictError says why it may not go. Raises StoreError."""
         cache = self._views.cache
         member, session = keys.member(name), keys.session(name)
+        # Taken first: a session that only the catching up brings has had no time to be heard.
         compares = {key: cache.revision_of(key) for key in (member, session)}
-        await cache.catch_up()  # after that: a session that is news here has had no time to be heard
+        await cache.catch_up()
         standing = self._standing(name)
         if standing is None:
             raise NotFound(f"node '{name}' is no member of the cluster")

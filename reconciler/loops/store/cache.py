@@ -83,16 +83,22 @@ class StoreCache:
             moved = self._moved
             await moved.wait()
 
+    async def reaches(self, revision: int, seconds: float) -> bool:
+        """Wait for `revision` so long at most; whether it came."""
+        try:
+            async with asyncio.timeout(seconds):
+                await self.wait_for(revision)
+        except TimeoutError:
+            return False
+        return True
+
     async def catch_up(self) -> None:
         """Return when the copy holds all that the store had at the call. Raises StoreError."""
         revision = (await self._store.list(SCHEMA)).revision
         self.hint(revision)
-        try:
-            async with asyncio.timeout(CATCH_UP):
-                await self.wait_for(revision)
-        except TimeoutError:
+        if not await self.reaches(revision, CATCH_UP):
             cure = "ask again, or on another node"
-            raise StoreUnavailable("this node's copy of the store is behind", cure=cure) from None
+            raise StoreUnavailable("this node's copy of the store is behind", cure=cure)
 
     def hint(self, revision: int) -> None:
         """Another node says that the store has reached `revision`: look, if the watch does not tell it."""

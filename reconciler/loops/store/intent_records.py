@@ -5,7 +5,6 @@ Invariant: the record is changed only if neither it nor the object's spec change
 
 from __future__ import annotations
 
-import asyncio
 from typing import TypeVar
 
 from reconciler.loops.store.views import Views
@@ -57,8 +56,4 @@ class IntentRecords:
 
     async def catch_up(self) -> None:
         """Wait for news of the store, a moment at most."""
-        try:
-            async with asyncio.timeout(CATCH_UP_SECONDS):
-                await self._cache.wait_for(self._cache.revision + 1)
-        except TimeoutError:
-            return
+        await self._cache.reaches(self._cache.revision + 1, CATCH_UP_SECONDS)

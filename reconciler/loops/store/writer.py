@@ -7,7 +7,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
 
-from reconciler.loops.store.cache import StoreCache
+from reconciler.loops.store.cache import CATCH_UP, StoreCache
 from reconciler.ports.clock import Ids
 from reconciler.ports.store import Store
 from reconciler.resources import keys
@@ -18,7 +18,6 @@ from reconciler.resources.transactions import Committed, Compare, Conflict, NotA
 log = logging.getLogger(__name__)
 
 RESOLVE_SECONDS = 10.0
-CATCH_UP_SECONDS = 5.0
 
 
 class Writer:
@@ -90,10 +89,7 @@ class Writer:
         return True
 
     async def _catch_up(self, revision: int) -> None:
-        try:
-            async with asyncio.timeout(CATCH_UP_SECONDS):
-                await self._cache.wait_for(revision)
-        except TimeoutError:
+        if not await self._cache.reaches(revision, CATCH_UP):
             log.warning(
                 "the copy of the store is behind revision %d; going on when it has caught up", revision
             )
