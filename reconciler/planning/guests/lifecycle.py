@@ -60,8 +60,13 @@ def decide(view: VmView) -> Decision:
         return wait(None, "", again)
     if not view.here.unlearnt or view.here.fenced or decision.step in _BEFORE_LEARNT:
         return decision
-    runs = isinstance(view.seen.observed, Observed) and not never_ran(view.seen.observed)
-    return wait(Phase.RUNNING if runs else Phase.PENDING, view.here.unlearnt)
+    seen = view.seen.observed
+    phase = _phase_of(seen) if isinstance(seen, Observed) and not never_ran(seen) else Phase.PENDING
+    return wait(phase, view.here.unlearnt)
+
+
+def _phase_of(domain: Observed) -> Phase:
+    return Phase.PAUSED if domain.phase is DomainPhase.PAUSED else Phase.RUNNING
 
 
 def _decide(view: VmView) -> Decision:
@@ -152,7 +157,7 @@ def _stray(view: VmView, domain: Observed) -> Decision:
             return wait(None, "", view.memory.retry_at)
         if view.memory.failed is Step.ADOPT:
             return Decision(step=Step.ADOPT, phase=None)  # its status keeps saying what is in the way
-        return Decision(step=Step.ADOPT, phase=Phase.RUNNING, message="found running without a claim")
+        return Decision(step=Step.ADOPT, phase=_phase_of(domain), message="found running without a claim")
     return wait(
         Phase.UNKNOWN if view.wanted.uid else None,
         "it runs here, and the store has no record of who owns it: it is left alone "
@@ -203,7 +208,7 @@ def _present(view: VmView, domain: Observed) -> Decision:
     unheld = (is_of_earlier_run(claim, domain) or unmarked) and view.wanted.desired is not None
     if unheld and view.memory.failed is not Step.ADOPT:
         # First it holds what it writes to. If that fails, its claim goes on with the images that it has.
-        return Decision(step=Step.ADOPT, phase=Phase.RUNNING, message="its record is of an earlier run")
+        return Decision(step=Step.ADOPT, phase=_phase_of(domain), message="its record is of an earlier run")
     if not view.runs_here:
         return _stop(view, domain, claim, view.stop_reason)
     if view.wanted.intent.restart and view.wanted.intent.restart != claim.restart and not never_ran(domain):
@@ -270,7 +275,7 @@ def _keep_running(view: VmView, domain: Observed, claim: Claim) -> Decision:
     paused = domain.phase is DomainPhase.PAUSED
     renamed = claim.by_former_names and view.here.machine and view.memory.failed is not Step.COMMIT
     if claim.phase is not ClaimPhase.RUNNING or set(domain.clients) - set(claim.clients) or renamed:
-        return Decision(step=Step.COMMIT, phase=Phase.RUNNING, message="recording who may write")
+        return Decision(step=Step.COMMIT, phase=_phase_of(domain), message="recording who may write")
     if view.wanted.intent.paused:
         if not paused:
             return Decision(step=Step.PAUSE, phase=Phase.RUNNING, message="pause asked for")
@@ -283,8 +288,7 @@ def _keep_running(view: VmView, domain: Observed, claim: Claim) -> Decision:
     if claim.paused or _resume_asked(view, domain, claim):
         # Also of a guest that runs: a mark that stayed would make a later pause of somebody else's ours, and
         # an old word would end it.
-        phase = Phase.PAUSED if paused else Phase.RUNNING
-        return Decision(step=Step.RESUME, phase=phase, message="resume asked for")
+        return Decision(step=Step.RESUME, phase=_phase_of(domain), message="resume asked for")
     if not paused and view.wanted.intent.reset and view.wanted.intent.reset != claim.reset:
         return Decision(step=Step.RESET, phase=Phase.RUNNING, message="reset asked for")
     return _stands_still(view, domain) if paused else _runs(view)

@@ -130,6 +130,22 @@ def test_what_runs_on_another_node_is_neither_started_here_nor_taken_over() -> N
     assert (unheard.step, unheard.phase) == (Step.WAIT, Phase.UNKNOWN)
 
 
+@pytest.mark.parametrize(
+    ("case", "step"),
+    [
+        ({}, Step.ADOPT),
+        ({"claim": replace(MINE, clients=())}, Step.ADOPT),
+        ({"claim": replace(MINE, clients=()), "memory": Memory(failed=Step.ADOPT)}, Step.COMMIT),
+        ({"claim": MINE, "desired": DELETED, "unlearnt": "first every node says"}, Step.WAIT),
+    ],
+)
+def test_while_its_record_is_put_right_a_guest_is_called_what_it_is(case, step):
+    paused = domain(DomainPhase.PAUSED, pause_reason=PauseReason.IO_ERROR)
+    for observed, phase in ((domain(), Phase.RUNNING), (paused, Phase.PAUSED)):
+        decision = decide(view(observed=observed, **case))
+        assert (decision.step, decision.phase) == (step, phase)
+
+
 def test_a_guest_that_could_not_be_taken_over_is_not_called_running_at_each_try():
     again = decide(view(observed=domain(), memory=Memory(failed=Step.ADOPT)))
     assert (again.step, again.phase, again.message) == (Step.ADOPT, None, "")
