@@ -35,8 +35,8 @@ class NodePorts:
     `pools` need no manifest; `health` is asked at every heartbeat and must be quick. Without `fencers` nobody
     is ever fenced; they come and go with the pools. Without `osds` Ceph is never told that any are down.
     `ceph_pools()`: the fsid of each pool that is on Ceph; `ceph_clients()`: the addresses of all clients of
-    Ceph that this process has had. `begin_anew` ends this run of the daemon, whose session a fence has ended,
-    and begins the next. `shut_out()`: the store's storage lets this host in no more. `armed()`: its watchdog.
+    Ceph that this process has had. `begin_anew` ends this run of the daemon and begins the next.
+    `shut_out()`: the store's storage lets this host in no more. `armed()`: its watchdog.
     `keeper`: what it knows of orders to shut down; `switch`: the host's power; `flags`: Ceph's. `past`: what
     this node remembers of its store.
     """

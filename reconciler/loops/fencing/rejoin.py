@@ -1,7 +1,7 @@
 """A fenced node's way back: everything of the cluster on it ends first, then it says so, then it begins anew.
 
 Invariants (SAFETY rules 4, 15): a session that a fence intent has ended commits nothing and is never taken up
-again; a new one begins only when it is certain that nothing of the cluster runs here; and return/NODE is
+again; the next one begins only when it is certain that nothing of the cluster runs here; and return/NODE is
 written in a session that began after the intent, once that is certain in it too.
 """
 
@@ -18,12 +18,13 @@ from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer, conflicts
 from reconciler.planning.fencing.homecoming import kept_out_by
 from reconciler.planning.membership.machines import Machine, machine_of
+from reconciler.planning.migration.steps import hosts_of
 from reconciler.ports.clock import Clock
 from reconciler.resources import keys
 from reconciler.resources.errors import StoreError
 from reconciler.resources.fencing import FenceRecord, ReturnRecord
 from reconciler.resources.membership import Member
-from reconciler.resources.records import dump
+from reconciler.resources.records import Claim, dump
 
 log = logging.getLogger(__name__)
 
@@ -57,7 +58,7 @@ class RejoinContext:
 
 
 class Rejoin:
-    """`run` for ever; does nothing on a node that is not fenced."""
+    """`run` for ever; does nothing on a member that is not fenced."""
 
     def __init__(self, context: RejoinContext) -> None:
         self._context = context
@@ -109,6 +110,9 @@ class Rejoin:
         if not self._concerned():
             context.bearing.empty = False
             self._tell_of(())
+            if self._deleted_with_vms():
+                log.warning("node %s was deleted just as it got a VM: it joins again", context.node)
+                context.begin_anew()
             return False
         another = not self.lost and self._was_another()
         empty = not another and await context.empty()
@@ -163,6 +167,14 @@ class Rejoin:
     def _concerned(self) -> bool:
         """Whether this node starts nothing now, so that `empty` stays true once it is."""
         return self.lost or self.fenced or self._context.shut_out() or self._context.ending()
+
+    def _deleted_with_vms(self) -> bool:
+        """A deletion cannot compare a claim that comes meanwhile, and who is no member is never fenced: the
+        VM could not fail over. A new session makes its node a member."""
+        node, views = self._context.node, self._context.views
+        if views.exists(keys.member(node)) or not self._context.writer.holds(keys.session(node)):
+            return False
+        return any(node in hosts_of(claim) for claim in views.records(keys.CLAIMS, Claim).values())
 
     def _was_another(self) -> bool:
         """Whether the fencing is about another machine, which is proven to be off. Guests that run here are

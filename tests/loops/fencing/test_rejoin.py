@@ -15,7 +15,7 @@ from reconciler.loops.store.writer import Writer
 from reconciler.resources import keys
 from reconciler.resources.fencing import FenceCause, FenceRecord, ReturnRecord
 from reconciler.resources.membership import Applicant, Member
-from reconciler.resources.records import Session, dump, load
+from reconciler.resources.records import Claim, Session, dump, load
 from reconciler.resources.transactions import Committed, Put, Txn
 from reconciler.sim.clock import SeededIds, VirtualClock
 from reconciler.sim.store import MemoryCluster, MemoryStore
@@ -94,6 +94,22 @@ async def test_a_node_that_is_not_fenced_does_and_says_nothing() -> None:
     assert not await host.look()
     assert not host.bearing.empty
     assert not host.anew
+
+
+@pytest.mark.parametrize(
+    ("member", "owner", "session", "anew"),
+    [("r1", "r3", 4, 1), ("r1", "r1", 4, 0), ("r3", "r3", 4, 0), ("r1", "r3", 5, 0), ("r1", "r3", 3, 0)],
+    ids=["deleted", "without a vm", "a member", "fenced", "an older store"],
+)
+async def test_a_deleted_node_joins_again_only_for_a_vm_of_its_own(member, owner, session, anew) -> None:
+    host = Host()
+    await host.begin()
+    await host.put(keys.member(member), dump(Member(address=member)))
+    await host.put(keys.claim("web"), dump(Claim(node=owner)))
+    if session != host.session:
+        await host.write_session(session)
+    await host.look()
+    assert host.anew == anew
 
 
 async def test_a_session_that_a_fence_has_ended_is_followed_by_another_only_when_nothing_is_left() -> None:

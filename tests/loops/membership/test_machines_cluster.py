@@ -525,3 +525,13 @@ def test_a_vm_whose_disk_went_with_its_machine_gets_no_blank_one_on_the_next_of_
     site.world.run_for(60.0)
     assert site.running("db") == []
     assert not [path for path in site.cluster.hosts["new"].files.files if path.startswith("/local/db")]
+
+
+def test_a_node_that_got_a_vm_just_as_it_was_deleted_is_a_member_again_and_is_fenced(site: Site) -> None:
+    (guest,) = site.cluster.guests("r3")
+    site.world.storage.cluster.apply(Txn(id="deletion", deletes=(keys.member("r3"),)))
+    site.until(lambda: site.stored(keys.member("r3"), Member), "r3 is a member again")
+    site.world.run_for(20.0)
+    assert guest.life is Life.ALIVE
+    site.world.node("r3").power_off()
+    site.until(lambda: site.stored(keys.fence("r3"), FenceRecord), "r3 is fenced")
