@@ -8,16 +8,24 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
+from reconciler.loops.disks.past import look
 from reconciler.loops.disks.vm_disks import images_of, own_network_disks
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.snapshots.gathering import Gathered, VmImage, VmSnapshot, gather
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.snapshots import SnapshotPool
 from reconciler.resources import keys
-from reconciler.resources.errors import ConflictError, DiskError, InvalidInput, NotFound, PoolUnavailable
+from reconciler.resources.errors import (
+    ConflictError,
+    DiskError,
+    ImageMissing,
+    InvalidInput,
+    NotFound,
+    PoolUnavailable,
+)
 from reconciler.resources.images import ImageInfo
 from reconciler.resources.kinds import Kind
-from reconciler.resources.places import DiskPlace
+from reconciler.resources.places import DiskPlace, where
 from reconciler.resources.records import load
 from reconciler.resources.snapshots import ImageSnapshot, SnapshotNote
 from reconciler.resources.virtualmachine import VirtualMachineSpec
@@ -77,6 +85,16 @@ class SnapshotImages:
         if spec is None:
             raise InvalidInput(f"the spec of virtualmachine '{vm}' cannot be used; apply its manifest again")
         return spec
+
+    async def require_made(self, vm: str, images: tuple[Kept, ...]) -> None:
+        """Of a VM that is off. A snapshot without a disk would pass for the whole VM, whose data may still be
+        in the image that a restore is to replace. Raises ImageMissing, DiskError."""
+        for image in (kept.image for kept in images):
+            if await look(self._context, image.pool, image.image) is None:
+                raise ImageMissing(
+                    f"disk '{image.disk}' of '{vm}' has no image {where(image.pool, image.image)}",
+                    cure=f"`vcl start {vm}` makes a disk that is new or to be restored; else bring it back",
+                )
 
     async def identities(self, images: tuple[Kept, ...]) -> list[str]:
         """By which they are held. Raises DiskError."""

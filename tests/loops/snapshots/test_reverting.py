@@ -11,13 +11,13 @@ import pytest
 from reconciler.loops.snapshots.desk import SnapshotDesk
 from reconciler.loops.store.whereabouts import Whereabouts
 from reconciler.resources import keys
-from reconciler.resources.errors import ConflictError, NotFound, PoolUnavailable
+from reconciler.resources.errors import ConflictError, ImageMissing, NotFound, PoolUnavailable
 from reconciler.resources.images import Blank, RbdName
 from reconciler.resources.inventories import Inventory, Stray
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
 from reconciler.resources.records import Intent, SchemaRecord, dump
-from tests.loops.snapshots.one_node import DATA, ROOT, SMALL, OneNode
+from tests.loops.snapshots.one_node import DATA, LOCAL, ROOT, SMALL, OneNode
 
 
 @pytest.fixture
@@ -157,6 +157,17 @@ async def test_a_disk_that_came_later_stays_and_one_that_went_is_asked_for(world
         await world.node.snapshots.roll_back("web", "both")
     with pytest.raises(NotFound):
         await world.node.snapshots.roll_back("web", "none")
+
+
+@pytest.mark.parametrize("ask", [SnapshotDesk.take, SnapshotDesk.roll_back])
+@pytest.mark.parametrize("pool", [ROOT, LOCAL], ids=["ceph", "directory"])
+async def test_a_disk_that_is_not_made_yet_is_named_with_the_cure(world: OneNode, ask, pool) -> None:
+    await kept(world)
+    await world.node.apply("web", {**SMALL, "disks": [ROOT, DATA, {**pool, "name": "logs"}]})
+    await world.node.until(lambda: len(world.node.views.vm("web").disks) == 3)
+    with pytest.raises(ImageMissing, match=r"disk 'logs' .* has no image \w+/web.logs; .*`vcl start web`"):
+        await ask(world.node.snapshots, "web", "t" if ask is SnapshotDesk.take else "s")
+    assert (content(world, "web.root"), list(await world.names())) == ("new", ["s"])
 
 
 def with_own(target: str, more: str = "") -> str:
