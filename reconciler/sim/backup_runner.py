@@ -37,7 +37,7 @@ class SimBackups:
 
     async def back_up(self, job: BackupJob, tell: Tell) -> BackupMade:
         """See BackupRunner."""
-        self._require(job.target)
+        self.require(job.target.directory)
         tell(0.5, self.takes / 2, 1 << 20)
         await asyncio.sleep(self.takes)
         meanwhile, self.meanwhile = self.meanwhile, None
@@ -53,7 +53,7 @@ class SimBackups:
 
     async def listed(self, target: BackupTargetSpec, vm: str) -> tuple[BackupListed, ...]:
         """See BackupRunner."""
-        self._require(target)
+        self.require(target.directory)
         return tuple(
             BackupListed(id=id, taken=job.taken, schedule=job.schedule)
             for id, job in sorted(self.jobs.items())
@@ -62,7 +62,7 @@ class SimBackups:
 
     async def boot(self, job: BootJob) -> Booted:
         """See BackupRunner."""
-        self._require(job.target)
+        self.require(job.target.directory)
         if self.full:
             raise BackupError("the host has no memory for a test")
         if self.dead:
@@ -72,12 +72,13 @@ class SimBackups:
 
     async def prune(self, target: BackupTargetSpec, ids: Sequence[str]) -> None:
         """See BackupRunner."""
-        self._require(target)
+        self.require(target.directory)
         for id in ids:
             del self.jobs[id]
         if self.damaged:
             raise BackupDamaged("no block can be removed: a list is damaged", cure="delete it")
 
-    def _require(self, target: BackupTargetSpec) -> None:
+    def require(self, directory: str) -> None:
+        """Raises TargetUnavailable while it is not mounted."""
         if not self.available:
-            raise TargetUnavailable(f"{target.directory} is no directory of vcl's backups", cure="mount it")
+            raise TargetUnavailable(f"{directory} is no directory of vcl's backups", cure="mount it")

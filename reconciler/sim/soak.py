@@ -26,6 +26,7 @@ from reconciler.sim.guests.guests import Life
 from reconciler.sim.people.archivists import Archivists
 from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
+from reconciler.sim.people.cloners import COPIES, Cloners
 from reconciler.sim.people.disks import IMAGE_FILE, THEIR_VMS, DiskPeople
 from reconciler.sim.people.keepers import Keepers
 from reconciler.sim.people.operators import Operators
@@ -65,11 +66,12 @@ KINDS = {
     "disks": "with --fencing: disks and pools are renamed, cloned and purged",
     "stores": "older stores are put back",
     "snapshots": "with --fencing: snapshots are taken, and VMs go back to them",
-    "restores": "with --fencing: VMs are backed up, and restored",
+    "clones": "with --fencing: new VMs are made of snapshots, and run only when somebody starts them",
+    "restores": "with --fencing: VMs are backed up and restored, and the target fails",
     "operators": "with --fencing: disks are plugged, guests paused and restarted, all is shut down",
     "rules": "constraints, priorities, ranks and capacities change, and VMs are rebalanced",
     "guests": "with --fencing: guests crash, hang and refuse things, hypervisors and Ceph are slow",
-    "gear": "VMs have TPMs and GPUs, get memory while they run, and start after each other",
+    "gear": "VMs have UEFI, TPMs and GPUs, get memory while they run, and start after each other",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
@@ -99,6 +101,7 @@ class Plan:
     disks: bool = False
     stores: bool = False
     snapshots: bool = False
+    clones: bool = False
     restores: bool = False
     operators: bool = False
     rules: bool = False
@@ -134,7 +137,8 @@ class Outcome:
     """What happened in a run. `virtual`: seconds; `well_after`: until all was well after the faults;
     `fencings`: hosts shut out of Ceph; `writes`: of guests; `moved`: migrations that succeeded;
     `acknowledged`: applies that a user was told had succeeded; `replaced`: machines;
-    `put_back`: stores; `restored`: images that were made of backups; `ambushes`: that sprang."""
+    `put_back`: stores; `restored`: images that were made of backups, `cloned`: of snapshots;
+    `ambushes`: that sprang."""
 
     virtual: float
     well_after: float
@@ -148,6 +152,7 @@ class Outcome:
     replaced: int = 0
     put_back: int = 0
     restored: int = 0
+    cloned: int = 0
     ambushes: int = 0
 
 
@@ -179,7 +184,7 @@ class _Run:
             gear=plan.gear,
         )
         self._disk_people = DiskPeople(self._cluster, self._invariants.files, plan.seed)
-        self._to_run: tuple[str, ...] = VMS
+        self._to_run: tuple[str, ...] = (*VMS, *COPIES) if plan.clones else VMS
         self._technicians = Technicians(self._cluster, plan.seed)
         self._caretakers = Caretakers(self._cluster, plan.seed)
         self._operators = Operators(self._cluster, plan.seed)
@@ -192,6 +197,7 @@ class _Run:
         world, plan = self._world, self._plan
         for host in self._cluster.hosts.values() if plan.gear else ():
             host.install_devices(["gpu"] * (1 if plan.nodes > 2 else 2))
+        self._cluster.nvram_template = "/usr/share/OVMF/OVMF_VARS.fd" if plan.gear else ""
         self._cluster.found()
         self._cluster.save(world.names[0], CLUSTER, cluster_text(self._pool))
         world.power_on()
@@ -217,6 +223,8 @@ class _Run:
             self._technicians.begin(agenda, plan.pace)
         if plan.snapshots:
             Keepers(self._cluster, plan.seed).begin(agenda, plan.pace)
+        if plan.clones:
+            Cloners(self._cluster, self._invariants.files, plan.seed).begin(agenda, plan.pace)
         if plan.restores:
             Archivists(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.operators:
@@ -248,6 +256,7 @@ class _Run:
             replaced=self._technicians.replaced,
             put_back=world.storage.times_put_back,
             restored=self._site.restored if self._site is not None else 0,
+            cloned=self._site.cloned if self._site is not None else 0,
             ambushes=ambushes.sprung,
         )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from random import Random
 
 from reconciler.resources import keys
+from reconciler.resources.errors import BackupDamaged
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import SpecRecord, load
@@ -31,7 +32,7 @@ TAKES = 4.0
 
 
 class Archivists(Keepers):
-    """What those do with snapshots they do with backups."""
+    """What those do with snapshots they do with backups. Their target is away or damaged now and then."""
 
     def __init__(self, cluster: SimCluster, seed: int) -> None:
         super().__init__(cluster, seed)
@@ -43,6 +44,25 @@ class Archivists(Keepers):
         self._cluster.backups.takes = TAKES
         self._cluster.save(min(self._cluster.hosts), "backups.yaml", MANIFESTS)
         super().begin(agenda, 2 * pace)
+        agenda.now_and_then(self._random, 15 * pace, self._mishap)
+        self._cluster.world.schedule.call_later(agenda.ends, self._mend)
+
+    def _mishap(self) -> None:
+        """For a while."""
+        world, backups, dice = self._cluster.world, self._cluster.backups, self._random.random()
+        if dice < 0.5:
+            world.say("the backup target is not mounted")
+            backups.available = False
+        else:
+            world.say("the backup target is damaged")
+            backups.damaged, backups.failure = True, BackupDamaged("a block is not as it was written")
+        world.schedule.call_later(self._random.uniform(1.0, 60.0), self._mend)
+
+    def _mend(self) -> None:
+        backups = self._cluster.backups
+        if backups.damaged or not backups.available:
+            self._cluster.world.say("the backup target is well again")
+            backups.available, backups.damaged, backups.failure = True, False, None
 
     def _take(self, vm: str) -> None:
         words = f"vcl backup create {vm}"

@@ -25,6 +25,7 @@ TEMPLATE = "golden"
 """An Image in the Ceph, and its image."""
 GEAR = (
     ("tpm", "true", "abdf"),
+    ("firmware", "uefi", "ace"),
     ("device", "gpu", "df"),
     ("maxMemory", "4Gi", "bce"),
     ("startAfter", "[b]", "cd"),

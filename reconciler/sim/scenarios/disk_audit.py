@@ -3,7 +3,8 @@ store accepts: the record of a disk comes before its image.
 
 Judged by the manifest, not by the code that decides: an image that the VM had, under its former name too, is
 still one of its disks, or given up by name. A disk that gives up one that the VM had answers for no other.
-A new disk that is called as a purged image gives up one (rule 23).
+A new disk that is called as a purged image gives up one (rule 23). UEFI variables stand for no disk, nor a
+disk for them.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from reconciler.planning.disks.preparing import NVRAM
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace
@@ -82,6 +84,7 @@ class DiskAudit:
         former = record.instead if record is not None and unasked and uid not in self._apart else None
         owners = (uid,) if former is None else (uid, former.uid)
         places = [load(DiskPlace, v) for owner in owners for v in self._read(keys.places(owner)).values()]
+        places = [place for place in places if (place.disk == NVRAM) == (new.disk == NVRAM)]
         had = [old for place in places if not place.left for old in place.with_earlier if _has(old)]
         lost = {old.where for old in had if not any(_is_image(disk, old) for disk in disks)}
         lost.discard(new.where)

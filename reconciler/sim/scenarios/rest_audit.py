@@ -1,4 +1,5 @@
-"""Whether vcl ends or moves a guest for nothing, or leaves one off that it has ended itself.
+"""Whether vcl ends or moves a guest for nothing, leaves one off that it has ended itself, or starts one
+with `Manual` that nobody has started.
 
 It knows the reasons that a random run gives, not all that there are. For an end: the VM is deleted or told to
 stop or, once, to restart; a manifest has it off, or lets another VM take its place; or its node is fenced,
@@ -57,6 +58,9 @@ class RestAudit:
         self._restarts: dict[str, str] = {}
         """By VM, the last request for a restart."""
         self._to_restart: set[str] = set()
+        self._unasked: set[str] = set()
+        """By uid, the VMs that have always been Manual, and never been told to start."""
+        self._known: set[str] = set()
         self._ended: dict[str, float] = {}
         """When such a key gave it last; by uid, when a VM was not there last, which a file may bring back."""
 
@@ -65,6 +69,7 @@ class RestAudit:
         records = self._specs(SPECS)
         living = {each.metadata.uid for each in records if not each.metadata.deletion_timestamp}
         intents = {key: load(Intent, value) for key, value in self._read(OF_VMS).items()}
+        self._note_starts(records, intents)
         stops = {key for key, intent in intents.items() if intent.run == "Stop"}
         restarts = {key.removeprefix(OF_VMS): it.restart for key, it in intents.items() if it.restart}
         self._to_restart |= {vm for vm, _ in restarts.items() - self._restarts.items()}
@@ -76,6 +81,16 @@ class RestAudit:
         ended = (self._standing - standing) | (living - self._living)
         self._ended |= dict.fromkeys(ended, self._cluster.world.now)
         self._living, self._standing = living, standing
+
+    def _note_starts(self, records: Sequence[SpecRecord], intents: Mapping[str, Intent]) -> None:
+        """A start that is there before the VM was meant for another one."""
+        for record in records:
+            uid, asked = record.metadata.uid, intents.get(OF_VMS + record.metadata.name, Intent())
+            if record.spec.get("runStrategy") != "Manual" or (uid in self._known and asked.run == "Start"):
+                self._unasked.discard(uid)
+            elif uid not in self._known:
+                self._unasked.add(uid)
+            self._known.add(uid)
 
     def _specs(self, prefix: str) -> list[SpecRecord]:
         return [load(SpecRecord, value) for value in self._read(prefix).values()]
@@ -132,6 +147,8 @@ class RestAudit:
                 if guest.life is Life.ALIVE and guest.pause is PauseReason.NONE:
                     if run not in self._running:
                         self._last[guest.name] = run
+                        if guest.uid in self._unasked:
+                            self.broken.append(f"vm {guest.name} runs on {host}, and nobody has started it")
                     self._running.add(run)
                 elif guest.life is Life.ENDED and run in self._running:
                     self._running.remove(run)

@@ -11,10 +11,20 @@ from types import MappingProxyType
 from reconciler.sim.world import BadScript
 
 CLUSTER = "cluster.yaml"
-FIELDS = ("runStrategy", "priority", "deletionPolicy", "liveness", "tpm", "startAfter", "maxMemory")
-DISK = ("called", "pool", "image", "replaces", "source", "backup")
+FIELDS = (
+    "runStrategy",
+    "priority",
+    "deletionPolicy",
+    "liveness",
+    "tpm",
+    "startAfter",
+    "maxMemory",
+    "firmware",
+)
+DISK = ("called", "pool", "image", "replaces", "source", "backup", "clone")
 """Of a VM's only disk, which it has when `disk` gives its size; `called`: its name; `pool`: empty for the
-default one; `source`: the Image that it is cloned from; `backup`: the one that it is restored from."""
+default one; `source`: the Image that it is cloned from; `backup`: the one that it is restored from; `clone`:
+IMAGE@SNAPSHOT in its pool."""
 
 
 def manifest(words: Sequence[str]) -> bytes:
@@ -82,6 +92,9 @@ def _vm(words: list[str]) -> str:
             disk["source"] = f"{{image: {disk['source']}}}"
         if "backup" in disk:
             disk["source"] = f"{{backup: {{id: {disk.pop('backup')}}}}}"
+        if "clone" in disk:
+            image, _, snapshot = disk.pop("clone").partition("@")
+            disk["source"] = f"{{clone: {{pool: {disk['pool']}, image: {image}, snapshot: '{snapshot}'}}}}"
         disk = {key: value for key, value in disk.items() if value}
         lines += [f"  disks: [{{{', '.join(f'{key}: {value}' for key, value in disk.items())}}}]"]
     return "\n".join(lines) + "\n"

@@ -102,6 +102,8 @@ class SiteCeph:
         self.qemus: list[Qemu] = []
         self.restored = 0
         """Images that were made of backups."""
+        self.cloned = 0
+        """And of snapshots."""
         self.refusal_seconds = 0.0
         """How long a blocklisted host waits to be told so: each of its calls needs a new connection."""
         self.lags: dict[str, float] = {}

@@ -115,6 +115,8 @@ class SimCluster:
         self.files = SimFiles()
         self.backups = SimBackups()
         """What all hosts have mounted."""
+        self.nvram_template = ""
+        """The file with the UEFI variables that guests begin with, on each host from its next start on."""
         self.flags = SimFlags()
         """Of the world's Ceph, where there is one."""
         self.hosts: dict[str, Host] = {}
@@ -302,9 +304,17 @@ class SimCluster:
     def _controller(self, ports: NodePorts, host: Host) -> Controller:
         shelf = ports.memory.setdefault("guests", MemoryShelf())
         host.hypervisor = DummyHypervisor(shelf=shelf, faults=host.faults, tpms=host.tpms)
+        if self.nvram_template and self.nvram_template not in host.files.files:
+            host.files.add(self.nvram_template, size=528 << 10)
         controller = DummyController(
             hypervisor=host.hypervisor,
-            options=DummyOptions(cpus=16, memory=64 * GIB, devices=host.devices, processor=host.processor),
+            options=DummyOptions(
+                cpus=16,
+                memory=64 * GIB,
+                devices=host.devices,
+                processor=host.processor,
+                nvram_template=self.nvram_template,
+            ),
             wire=(self.wire, host.node),
         )
         if self.site is None:
@@ -407,7 +417,9 @@ class SimCluster:
             return SimDisks(files, spec.directory.path, spec.directory.format, host=host.files)
         if self.site is None or spec.rbd is None:
             raise InvalidInput(f"pool '{name}' is not simulated", cure="use guests without disks")
-        return SiteRbd(self.site, ports.name, spec.rbd.pool, files=self.hosts[ports.name].files)
+        return SiteRbd(
+            self.site, ports.name, spec.rbd.pool, files=self.hosts[ports.name].files, backups=self.backups
+        )
 
     def _ceph_pools(self, host: Host) -> Mapping[str, str]:
         """The fsid of each pool that a host knows."""

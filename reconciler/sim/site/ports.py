@@ -32,6 +32,7 @@ from reconciler.resources.errors import (
 from reconciler.resources.fencing import FenceOrder, Proof, client_host
 from reconciler.resources.images import Content, RbdName, Restored
 from reconciler.resources.infrastructure import PoolType, RbdPool, StoragePoolSpec
+from reconciler.sim.backup_runner import SimBackups
 from reconciler.sim.ceph import SimImage
 from reconciler.sim.controller import DummyController
 from reconciler.sim.disks import SimFiles
@@ -49,8 +50,9 @@ POOL_SPEC = StoragePoolSpec(type=PoolType.RBD, rbd=RbdPool(pool=POOL))
 class SiteRbd(SimRbd):
     """A pool as one host sees it."""
 
-    def __init__(self, site: SiteCeph, host: str, pool: str = POOL, *, files: SimFiles | None = None) -> None:
+    def __init__(self, site: SiteCeph, host: str, pool: str, *, files: SimFiles, backups: SimBackups) -> None:
         super().__init__(site.images, pool, files=files)
+        self._backups = backups
         self.copy_seconds = self.revert_seconds = 3.0
         self._site = site
         self._host = host
@@ -66,8 +68,12 @@ class SiteRbd(SimRbd):
         await super()._answers(timeout)
 
     def _make(self, content: Content) -> SimImage:
-        self._site.restored += isinstance(content, Restored)
-        return super()._make(content)
+        if isinstance(content, Restored):
+            self._backups.require(content.directory)
+            self._site.restored += 1
+        made = super()._make(content)
+        self._site.cloned += "@" in (made.parent or "")
+        return made
 
     async def take(self, image: str, name: str, progress: Progress) -> None:
         """See SnapshotPool: what guests count is kept with it."""

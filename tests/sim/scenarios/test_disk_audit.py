@@ -146,3 +146,14 @@ def test_the_records_of_a_store_that_is_put_back_count() -> None:
     store.values[keys.place("u1", "root")] = dump(ROOT)
     store.audit.begin_anew()
     assert store.begins("new", replaces="ceph/old") == ["u1 gets the new image ceph/new, and had fast/first"]
+
+
+def test_uefi_variables_stand_for_no_disk_and_no_disk_for_them() -> None:
+    variables = DiskPlace(disk="nvram", pool="ceph", image="web.nvram")
+    begun = Txn(id="variables", puts=(Put(key=keys.place("u1", "nvram"), value=dump(variables)),))
+    first, again = Store(), Store(replace(variables, identity="3"))
+    first.audit.committed(begun)
+    assert first.audit.broken == []
+    assert again.begins("new", replaces="ceph/old") == []
+    again.audit.committed(begun)
+    assert again.audit.broken == ["u1 gets the new image ceph/web.nvram, and had ceph/web.nvram"]

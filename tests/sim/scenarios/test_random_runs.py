@@ -108,6 +108,11 @@ def test_vms_are_backed_up_and_restored_among_faults() -> None:
     assert soak(plan, parse).restored > 0
 
 
+def test_vms_are_made_of_snapshots_that_others_roll_back_to_and_delete() -> None:
+    plan = Plan(seed=3, seconds=40.0, density=0.1, pace=1.0, fencing=True, snapshots=True, clones=True)
+    assert soak(plan, parse).cloned > 0
+
+
 def test_accidents_in_the_middle_of_starts_and_hand_overs_break_nothing() -> None:
     plan = Plan(seed=1, seconds=90.0, density=0.01, pace=1.0, fencing=True, moves=True, ambushes=True)
     assert soak(plan, parse).ambushes > 5

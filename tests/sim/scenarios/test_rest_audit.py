@@ -12,6 +12,7 @@ from reconciler.loops.store import views
 from reconciler.planning import claims
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.guests.view import VmView
+from reconciler.planning.placement import desired
 from reconciler.planning.power.node_intents import NodeVerb
 from reconciler.resources.domains import ExitReason
 from reconciler.resources.rebalancing import RebalanceScope
@@ -205,3 +206,12 @@ def test_a_copy_that_a_fenced_host_ends_late_says_nothing_of_how_the_last_run_ha
         world.run_until(lambda: not site.alive_on(first), 30.0, "the earlier copy is ended")
         save(second, "runStrategy: RerunOnFailure\n  priority: 1")
         assert (site.owner(), site.claim().exit) == ("", "Shutdown")
+
+
+def test_a_manual_vm_that_runs_before_anybody_has_started_it_is_found(people: People, monkeypatch) -> None:
+    people.save("db", vm("db", ROOT, runStrategy="Manual"))
+    ask_of_vm(people.cluster, "r1", Verb.START, "db")
+    people.runs("db", "/files/db.root.raw")
+    monkeypatch.setattr(desired, "_by_strategy", lambda *_: desired.Desired(wish=desired.Wish.RUN, reason=""))
+    with pytest.raises(InvariantBroken, match=r"vm mail runs on r\d, and nobody has started it"):
+        people.save("mail", vm("mail", ROOT, runStrategy="Manual"), wait=LATE)
