@@ -121,7 +121,8 @@ class Stewards:
             for item in self._cluster.world.storage.cluster.list(keys.spec(kind, "")).items:
                 record = load(SpecRecord, item.value)
                 theirs = kind in (Kind.NODE, Kind.PLACEMENT_CONSTRAINT) or FIELDS & record.spec.keys()
-                if theirs and not record.metadata.deletion_timestamp:
+                anothers = kind is Kind.VIRTUAL_MACHINE and record.metadata.name not in VMS
+                if theirs and not anothers and not record.metadata.deletion_timestamp:
                     yield record
 
     def _take_back(self) -> None:

@@ -30,3 +30,12 @@ def test_vcl_takes_their_rules_and_all_vms_run_when_they_have_taken_them_back() 
         world.run_for(30.0)
         assert not stewards.at_work
         assert [vm for vm in VMS if not running(cluster, vm)] == []
+
+
+def test_they_leave_the_vms_of_other_people_alone() -> None:
+    with World(seed=3) as world:
+        manual = virtual_machine("web", disk="1Gi", runStrategy="Manual")
+        cluster = Site(world, vm=manual).cluster
+        Stewards(cluster, 3).begin(Agenda(1.0), 1e9)
+        world.run_for(10.0)
+        assert cluster.hosts["r1"].directory.files["web.yaml"] == manual
