@@ -23,12 +23,12 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Epoch, SpecRecord, load
 from reconciler.resources.status import Phase, VmNodeStatus
 from reconciler.sim.guests.guests import Life
-from reconciler.sim.people.archivists import Archivists
 from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
-from reconciler.sim.people.cloners import COPIES, Cloners
 from reconciler.sim.people.disks import IMAGE_FILE, THEIR_VMS, DiskPeople
-from reconciler.sim.people.keepers import Keepers
+from reconciler.sim.people.keeping.archivists import Archivists
+from reconciler.sim.people.keeping.cloners import COPIES, Cloners
+from reconciler.sim.people.keeping.keepers import Keepers
 from reconciler.sim.people.operators import Operators
 from reconciler.sim.people.stewards import Stewards
 from reconciler.sim.people.storekeepers import Storekeepers

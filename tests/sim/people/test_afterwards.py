@@ -10,7 +10,7 @@ from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults
 from reconciler.sim.people.caretakers import Caretakers
-from reconciler.sim.people.keepers import Keepers
+from reconciler.sim.people.keeping.keepers import Keepers
 from reconciler.sim.scenarios.expect import running, stored
 from reconciler.sim.scenarios.verbs import ask_of_node, ask_of_vm
 from reconciler.sim.scenarios.writing import virtual_machine

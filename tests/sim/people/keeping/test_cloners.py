@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from reconciler.sim.people.cloners import COPIES, Cloners
+from reconciler.sim.people.keeping.cloners import COPIES, Cloners
 from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import running, wanted
 from reconciler.sim.scenarios.invariants import Invariants

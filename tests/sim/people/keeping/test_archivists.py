@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from reconciler.sim.people.archivists import MANIFESTS, Archivists
+from reconciler.sim.people.keeping.archivists import MANIFESTS, Archivists
 from reconciler.sim.scenarios.expect import running
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import Agenda, World

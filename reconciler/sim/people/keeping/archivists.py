@@ -9,7 +9,7 @@ from reconciler.resources.errors import BackupDamaged
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import SpecRecord, load
-from reconciler.sim.people.keepers import Keepers
+from reconciler.sim.people.keeping.keepers import Keepers
 from reconciler.sim.scenarios.expect import running, stored
 from reconciler.sim.scenarios.verbs import ask_where_it_is
 from reconciler.sim.scenarios.writing import virtual_machine
