@@ -17,7 +17,7 @@ from reconciler.sim.people.users import OTHER_NAME, OTHER_POOL, TEMPLATE, VMS
 from reconciler.sim.scenarios.expect import stored, wanted
 from reconciler.sim.scenarios.invariants import Ancestry
 from reconciler.sim.scenarios.verbs import ask_to_delete
-from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, document, virtual_machine
+from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, document, virtual_machine, vm_file
 from reconciler.sim.site.ceph import POOL
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME
@@ -79,7 +79,7 @@ class DiskPeople:
 
     def _answer(self) -> None:
         for vm in self._given_up:  # soon after a backup was put back, a file that goes is written again
-            self._save(min(self._cluster.hosts), _path(vm), None)
+            self._save(min(self._cluster.hosts), vm_file(vm), None)
         for vm in THEIR_VMS:
             self._answers.give(vm)
             unknown = stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm)) is None
@@ -90,9 +90,9 @@ class DiskPeople:
     def _say_disk(self, vm: str, disk: Mapping[str, str]) -> None:
         first, self._said[vm] = min(self._cluster.hosts), disk
         if vm in PAIR:
-            self._save(first, _path(PAIR[0]), self._pair())
+            self._save(first, vm_file(PAIR[0]), self._pair())
         elif vm not in self._given_up:
-            self._save(first, _path(RENAMED[0] if vm in RENAMED else vm), self._small(vm, **disk))
+            self._save(first, vm_file(RENAMED[0] if vm in RENAMED else vm), self._small(vm, **disk))
 
     def _furnish(self) -> None:
         cluster, first = self._cluster, min(self._cluster.hosts)
@@ -140,19 +140,19 @@ class DiskPeople:
     def _start_template(self, node: str) -> None:
         """A VM that writes to it."""
         text = virtual_machine(BASE, note=self._note(), disk="1Gi", pool=FILES, image=BASE)
-        self._save(node, _path(BASE), text)
+        self._save(node, vm_file(BASE), text)
 
     def _stop_template(self, node: str) -> None:
-        self._save(node, _path(BASE), None)
+        self._save(node, vm_file(BASE), None)
 
     def _clone(self, node: str) -> None:
         vm = self._random.choice(CLONES)
         text = virtual_machine(vm, note=self._note(), disk="1Gi", pool=FILES, source=BASE)
-        self._save(node, _path(vm), text)
+        self._save(node, vm_file(vm), text)
 
     def _purge(self, node: str, vms: tuple[str, ...] = (*VMS, *CLONES, BASE, BASE)) -> None:
         vm = self._random.choice(vms)
-        self._files.deleted(node, _path(vm))
+        self._files.deleted(node, vm_file(vm))
         ask_to_delete(self._cluster, node, Kind.VIRTUAL_MACHINE, vm)
 
     def _small(self, vm: str, **fields: str) -> bytes:
@@ -164,13 +164,13 @@ class DiskPeople:
         said = self._random.choice(
             ({}, {}, {"image": f"{before}.root"}, {"replaces": f"{POOL_NAME}/{before}.root"})
         )
-        self._save(node, _path(RENAMED[0]), self._small(name, **said))
+        self._save(node, vm_file(RENAMED[0]), self._small(name, **said))
 
     def _inherit(self, node: str) -> None:
         """By either name of its pool, or by none; or a file, of which no storage tells who has it open."""
         vm, pool = self._random.choice(HEIRS), self._random.choice((POOL_NAME, OTHER_NAME, "", FILES, FILES))
         said = self._random.choice(({}, {"replaces": f"{pool or POOL_NAME}/data"}))
-        self._save(node, _path(vm), self._small(vm, pool=pool, image="data", **said))
+        self._save(node, vm_file(vm), self._small(vm, pool=pool, image="data", **said))
 
     def _purge_heir(self, node: str) -> None:
         self._purge(node, HEIRS)
@@ -179,14 +179,12 @@ class DiskPeople:
         """A copy ends after the first document, or anywhere, and is made again later."""
         text = self._pair()
         anywhere = self._random.randrange(text.index(b"apiVersion"), len(text))
-        self._save(node, _path(PAIR[0]), text[: self._random.choice((text.index(b"---"), anywhere))])
+        self._save(node, vm_file(PAIR[0]), text[: self._random.choice((text.index(b"---"), anywhere))])
         wait = self._random.uniform(1.0, 20.0)
-        self._cluster.world.schedule.call_later(wait, lambda: self._save(node, _path(PAIR[0]), self._pair()))
+        self._cluster.world.schedule.call_later(
+            wait, lambda: self._save(node, vm_file(PAIR[0]), self._pair())
+        )
 
     def _pair(self) -> bytes:
         texts = (self._small(vm, deletionPolicy="Delete", **self._said.get(vm, {})) for vm in PAIR)
         return b"---\n".join(texts)
-
-
-def _path(vm: str) -> str:
-    return f"virtualmachine-{vm}.yaml"

@@ -19,6 +19,7 @@ from reconciler.sim.people import by_hand
 from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_shut_down, ask_to_start
+from reconciler.sim.scenarios.writing import vm_file
 from reconciler.sim.site.ceph import POOL
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME
@@ -74,7 +75,7 @@ class Operators:
         """Into one VM. Mostly they take it out of the others first."""
         on, chosen, careful = self._on(), self._random.choice(VMS), self._random.random() < 0.8
         for vm in sorted(VMS, key=chosen.__eq__) if self._cluster.world.node(on).on else ():
-            path = f"virtualmachine-{vm}.yaml"
+            path = vm_file(vm)
             text = self._cluster.hosts[on].directory.files.get(path, b"").decode()
             if PLUGGED in text and careful:
                 self._save(on, path, "out", text.replace(PLUGGED, ""))

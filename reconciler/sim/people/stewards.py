@@ -12,7 +12,7 @@ from reconciler.resources.rebalancing import RebalanceScope
 from reconciler.resources.records import SpecRecord, load
 from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.verbs import ask_to_rebalance
-from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, document, virtual_machine
+from reconciler.sim.scenarios.writing import CLUSTER, cluster_text, document, virtual_machine, vm_file
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import Agenda
 
@@ -108,7 +108,7 @@ class Stewards:
         self._save(on, CLUSTER, cluster_text(self._pool, self._note(), fields), f"{{{fields}}}")
 
     def _vm(self, on: str) -> None:
-        path, field = f"virtualmachine-{self._random.choice(VMS)}.yaml", self._random.choice(OF_VMS)
+        path, field = vm_file(self._random.choice(VMS)), self._random.choice(OF_VMS)
         text = self._cluster.hosts[on].directory.files.get(path, b"").decode()
         if HEAD.match(text):
             self._save(on, path, HEAD.sub(rf"# {self._note()}\n\1  {field}\n", text).encode(), field)

@@ -12,7 +12,7 @@ from reconciler.sim.people.answers import Answers
 from reconciler.sim.scenarios.expect import running, stored
 from reconciler.sim.scenarios.invariants import Ancestry
 from reconciler.sim.scenarios.verbs import apply
-from reconciler.sim.scenarios.writing import manifest, virtual_machine
+from reconciler.sim.scenarios.writing import manifest, virtual_machine, vm_file
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME
 from reconciler.sim.world import Agenda
@@ -70,7 +70,7 @@ class Users:
         dice = self._random.random()
         if not self._cluster.world.node(node).on:
             return
-        path = f"virtualmachine-{vm}.yaml"
+        path = vm_file(vm)
         if dice < 0.03:
             self._git(node, "git is in the middle of a merge")
         elif dice < 0.06:
@@ -107,7 +107,7 @@ class Users:
         """They answer which image is meant."""
         self._serial += 1
         text = virtual_machine(vm, note=f"asked {self._serial}", disk="1Gi", **disk)
-        self._save(min(self._cluster.hosts), f"virtualmachine-{vm}.yaml", text)
+        self._save(min(self._cluster.hosts), vm_file(vm), text)
 
     def _content(self, words: list[str]) -> bytes:
         return self._note() + manifest(words)
@@ -181,7 +181,7 @@ class Users:
                 running(self._cluster, vm)
                 and stored(self._cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm)) is None
             ):
-                self._save(min(self._cluster.hosts), f"virtualmachine-{vm}.yaml", self._vm(vm))
+                self._save(min(self._cluster.hosts), vm_file(vm), self._vm(vm))
         self._cluster.world.schedule.call_later(2.0, self._confirm)
 
     def _confirm_on(self, node: str) -> None:

@@ -41,6 +41,11 @@ def virtual_machine(name: str, *, note: str = "", **fields: str) -> bytes:
     ).encode()
 
 
+def vm_file(name: str) -> str:
+    """The path of a VM's manifest."""
+    return f"virtualmachine-{name}.yaml"
+
+
 def document(kind: str, name: str, spec: str, note: str = "") -> bytes:
     """An object of any kind."""
     return f"# {note}\napiVersion: vcl/v1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {spec}\n".encode()

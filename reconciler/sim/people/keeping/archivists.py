@@ -12,7 +12,7 @@ from reconciler.resources.records import SpecRecord, load
 from reconciler.sim.people.keeping.keepers import Keepers
 from reconciler.sim.scenarios.expect import running, stored
 from reconciler.sim.scenarios.verbs import ask_where_it_is
-from reconciler.sim.scenarios.writing import virtual_machine
+from reconciler.sim.scenarios.writing import virtual_machine, vm_file
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import Agenda
 
@@ -87,7 +87,7 @@ class Archivists(Keepers):
             backup=id,
             replaces=place.where,
         )
-        cluster.save(on, f"virtualmachine-{vm}.yaml", text)
+        cluster.save(on, vm_file(vm), text)
 
     def _place(self, vm: str) -> DiskPlace | None:
         """Of the disk that it has."""

@@ -17,7 +17,7 @@ from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import stored, wanted
 from reconciler.sim.scenarios.invariants import Ancestry
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete, ask_where_it_is
-from reconciler.sim.scenarios.writing import virtual_machine
+from reconciler.sim.scenarios.writing import virtual_machine, vm_file
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import Agenda
 
@@ -91,14 +91,10 @@ class Cloners:
         if self._cluster.world.node(on).on:
             self._serial += 1
             note = f"clone {self._serial}"
-            self._cluster.world.say(f"saved on {on}: {_path(vm)}, {note}")
+            self._cluster.world.say(f"saved on {on}: {vm_file(vm)}, {note}")
             text = virtual_machine(vm, note=note, memory="64Mi", runStrategy="Manual", disk="1Gi", **disk)
-            self._cluster.save(on, _path(vm), text)
+            self._cluster.save(on, vm_file(vm), text)
 
     def _purge(self, on: str, vm: str) -> None:
-        self._files.deleted(on, _path(vm))
+        self._files.deleted(on, vm_file(vm))
         ask_to_delete(self._cluster, on, Kind.VIRTUAL_MACHINE, vm)
-
-
-def _path(vm: str) -> str:
-    return f"virtualmachine-{vm}.yaml"
