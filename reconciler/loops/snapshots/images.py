@@ -23,7 +23,6 @@ from reconciler.resources.errors import (
     NotFound,
     PoolUnavailable,
 )
-from reconciler.resources.images import ImageInfo
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace, where
 from reconciler.resources.records import load
@@ -86,20 +85,20 @@ class SnapshotImages:
             raise InvalidInput(f"the spec of virtualmachine '{vm}' cannot be used; apply its manifest again")
         return spec
 
-    async def require_made(self, vm: str, images: tuple[Kept, ...]) -> None:
-        """Of a VM that is off. A snapshot without a disk would pass for the whole VM, whose data may still be
-        in the image that a restore is to replace. Raises ImageMissing, DiskError."""
+    async def identities(self, vm: str, images: tuple[Kept, ...], *, whole: bool) -> list[str]:
+        """By which they are held. `whole`: a snapshot is to be taken, and one without a disk would pass for
+        the whole VM, whose data may still be in the image that a restore is to replace. Raises ImageMissing,
+        DiskError."""
+        found: list[str] = []
         for image in (kept.image for kept in images):
-            if await look(self._context, image.pool, image.image) is None:
+            if (info := await look(self._context, image.pool, image.image)) is not None:
+                found += filter(None, (info.identity, info.linked))
+            elif whole:
                 raise ImageMissing(
                     f"disk '{image.disk}' of '{vm}' has no image {where(image.pool, image.image)}",
                     cure=f"`vcl start {vm}` makes a disk that is new or to be restored; else bring it back",
                 )
-
-    async def identities(self, images: tuple[Kept, ...]) -> list[str]:
-        """By which they are held. Raises DiskError."""
-        found = await self._seen(images)
-        return [key for info in found for key in (info.identity, info.linked) if key]
+        return found
 
     async def require_off(self, vm: str, images: tuple[Kept, ...], identities: Sequence[str]) -> None:
         """Of a VM whose claim is empty, while these images are held: a guest that an older store does not
@@ -115,12 +114,8 @@ class SnapshotImages:
 
     async def reverting(self, images: tuple[Kept, ...]) -> str:
         """The snapshot that one of them is to become again. Raises DiskError."""
-        return next((info.reverting for info in await self._seen(images) if info.reverting), "")
-
-    async def _seen(self, images: tuple[Kept, ...]) -> list[ImageInfo]:
-        pools, timeout = self._context.pools.all(), self._context.deadlines.disk
-        found = [await pools[kept.image.pool].inspect(kept.image.image, timeout=timeout) for kept in images]
-        return [info for info in found if info is not None]
+        found = [await look(self._context, kept.image.pool, kept.image.image) for kept in images]
+        return next((info.reverting for info in found if info is not None and info.reverting), "")
 
     async def gathered(self, images: tuple[Kept, ...]) -> Gathered:
         """The snapshots that there are of them. Raises DiskError."""

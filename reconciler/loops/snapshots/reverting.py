@@ -60,11 +60,9 @@ class Reverting:
                 cure="give the VM that disk back, or make a new VM from the snapshot: `vcl snapshot clone`",
             )
         images = await self._images.of(vm)
-        if safety:
-            await self._images.require_made(vm, images)
         for kept in images:
             await record_layers(self._context, kept.image.pool)
-        identities = await self._images.identities(images)
+        identities = await self._images.identities(vm, images, whole=bool(safety))
         unbuilt = {keys.base(identity): 0 for identity in identities}
         async with self._operations.holding(vm, identities, compares=unbuilt):
             await self._images.require_off(vm, images, identities)

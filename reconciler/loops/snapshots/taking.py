@@ -83,8 +83,7 @@ class Taking:
             await self._tidy(images, wanted.name)
             await self._finish(wanted, images, await self._turns.take(wanted.vm, running), progress)
             return
-        await self._images.require_made(wanted.vm, images)
-        identities = await self._images.identities(images)
+        identities = await self._images.identities(wanted.vm, images, whole=True)
         async with self._operations.holding(wanted.vm, identities):
             await self._images.require_off(wanted.vm, images, identities)
             await self.take_held(wanted, images, progress)
