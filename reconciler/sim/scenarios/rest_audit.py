@@ -58,8 +58,8 @@ class RestAudit:
         self._restarts: dict[str, str] = {}
         """By VM, the last request for a restart."""
         self._to_restart: set[str] = set()
-        self._unasked: set[str] = set()
-        """By uid, the VMs that have always been Manual, and never been told to start."""
+        self._unasked: dict[str, str | None] = {}
+        """By uid, the VMs that have always been Manual and never told to start: the start before them."""
         self._known: set[str] = set()
         self._ended: dict[str, float] = {}
         """When such a key gave it last; by uid, when a VM was not there last, which a file may bring back."""
@@ -86,11 +86,12 @@ class RestAudit:
         """A start that is there before the VM was meant for another one."""
         for record in records:
             uid, asked = record.metadata.uid, intents.get(OF_VMS + record.metadata.name, Intent())
-            if record.spec.get("runStrategy") != "Manual" or (uid in self._known and asked.run == "Start"):
-                self._unasked.discard(uid)
-            elif uid not in self._known:
-                self._unasked.add(uid)
-            self._known.add(uid)
+            if uid not in self._known:
+                self._known.add(uid)
+                self._unasked[uid] = asked.start
+            started = asked.run == "Start" and asked.start != self._unasked.get(uid)
+            if started or record.spec.get("runStrategy") != "Manual":
+                self._unasked.pop(uid, None)
 
     def _specs(self, prefix: str) -> list[SpecRecord]:
         return [load(SpecRecord, value) for value in self._read(prefix).values()]

@@ -12,11 +12,15 @@ from reconciler.loops.store import views
 from reconciler.planning import claims
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.guests.view import VmView
+from reconciler.planning.manifests import sync
 from reconciler.planning.placement import desired
 from reconciler.planning.power.node_intents import NodeVerb
+from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason
+from reconciler.resources.kinds import Kind
 from reconciler.resources.rebalancing import RebalanceScope
-from reconciler.resources.records import Claim, NodeIntent
+from reconciler.resources.records import Claim, Intent, NodeIntent, dump
+from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, end
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.invariants import InvariantBroken, Invariants
@@ -215,3 +219,13 @@ def test_a_manual_vm_that_runs_before_anybody_has_started_it_is_found(people: Pe
     monkeypatch.setattr(desired, "_by_strategy", lambda *_: desired.Desired(wish=desired.Wish.RUN, reason=""))
     with pytest.raises(InvariantBroken, match=r"vm mail runs on r\d, and nobody has started it"):
         people.save("mail", vm("mail", ROOT, runStrategy="Manual"), wait=LATE)
+
+
+def test_a_start_for_an_earlier_vm_of_the_name_is_no_reason_to_run(people: People, monkeypatch) -> None:
+    monkeypatch.setattr(sync, "settle_intent", lambda intent, *_: intent)
+    left = Put(key=keys.intent(Kind.VIRTUAL_MACHINE, "db"), value=dump(Intent(run="Start", start="earlier")))
+    people.world.storage.cluster.apply(Txn(id="left", puts=(left,)))
+    text = vm("db", ROOT, runStrategy="Manual")
+    people.save("db", text.replace("64Mi", "4Ti"))
+    with pytest.raises(InvariantBroken, match=r"vm db runs on r\d, and nobody has started it"):
+        people.save("db", text, wait=LATE)
