@@ -432,7 +432,7 @@ class Agent:
             claim=claim,
             memory=state.memory,
             reported_by=self._reported_by(name),
-            given_up=state.failures.given_up,
+            failures=state.failures,
             elsewhere=whereabouts.elsewhere(name, here=present) if whereabouts else "",
             unseen=whereabouts.unseen(name, prepared.identities if prepared else ()) if whereabouts else "",
             now=context.clock.monotonic(),

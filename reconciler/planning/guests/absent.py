@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from reconciler.planning.guests.view import Decision, Prepared, Step, VmView, wait
 from reconciler.planning.placement.desired import Wish
+from reconciler.resources.errors import ImageInUse
 from reconciler.resources.records import Claim, ClaimPhase
 from reconciler.resources.status import Phase
 
@@ -48,9 +49,7 @@ def absent_claimed(view: VmView) -> Decision:
     if view.elsewhere:
         return Decision(step=Step.RELEASE, phase=None, message=view.elsewhere)
     if view.now < memory.retry_at:
-        if view.given_up:
-            return Decision(step=Step.RELEASE, phase=None, message="it failed here too often")
-        return wait(None, "", memory.retry_at)
+        return _after_failure(view)
     prepared = _prepared(view)
     if prepared is None:
         return Decision(step=Step.PREPARE, phase=Phase.PROVISIONING, message="looking at its disks")
@@ -61,6 +60,17 @@ def absent_claimed(view: VmView) -> Decision:
     if not view.claim_is_for_start or set(prepared.identities) != set(claim.disks):
         return Decision(step=Step.EXTEND, phase=Phase.STARTING, message="claiming its disks")
     return Decision(step=Step.CREATE, phase=Phase.STARTING, message="starting")
+
+
+def _after_failure(view: VmView) -> Decision:
+    """Until the next try of a start the claim stays, since a call to a pool may be carried out after its
+    deadline; unless it is in the way."""
+    if view.failures.given_up:
+        return Decision(step=Step.RELEASE, phase=None, message="it failed here too often")
+    if view.failures.reason == ImageInUse.reason:
+        # Under the claim nobody could unlock the image, and two VMs could each hold what the other needs.
+        return Decision(step=Step.RELEASE, phase=None, message="somebody else has its image")
+    return wait(None, "", view.memory.retry_at)
 
 
 def _purges(view: VmView) -> bool:

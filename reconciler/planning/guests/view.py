@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from reconciler.planning.placement.desired import Desired, Wish
 from reconciler.resources.domains import Gone, Observed
+from reconciler.resources.failures import Failures
 from reconciler.resources.records import Binding, Claim, ClaimPhase, Intent
 from reconciler.resources.status import Phase
 
@@ -161,8 +162,8 @@ class VmView:
     memory: Memory
     reported_by: str = ""
     """The node that wrote the VM's status last."""
-    given_up: bool = False
-    """It failed here too often: while its back-off lasts, another node may have it."""
+    failures: Failures = field(default_factory=Failures)
+    """Those on this node."""
     elsewhere: str = ""
     """Why it must not be started here: it runs on another host, or may."""
     unseen: str = ""

@@ -88,6 +88,17 @@ async def test_a_foreign_client_is_shown_shut_out_and_the_vm_starts(world: World
     await world.node.until(lambda: world.node.phase("web") == "Running")
 
 
+async def test_who_opens_an_image_in_the_middle_of_a_start_can_be_shut_out_as_the_status_advises(world):
+    person = world.ceph.client("10.77.0.9")
+    world.guests.qemus.intruders.append(person)
+    await world.node.apply("web", {**SMALL, "disks": [DISK]})
+    await world.node.until(lambda: world.in_use() and not world.node.views.claim("web").node)
+    await world.node.locks.unlock("web", "root", [person.address])
+    await world.node.intend("web", Intent(reset_failures="1"))
+    await world.node.until(lambda: world.node.phase("web") == "Running")
+    assert world.ceph.blocked(person.address)
+
+
 async def test_the_running_vms_own_client_is_never_shut_out(world: World) -> None:
     await world.node.apply("web", {**SMALL, "disks": [DISK]})
     await world.node.until(lambda: world.node.phase("web") == "Running")
