@@ -24,18 +24,21 @@ from random import SystemRandom
 from reconciler.adapters.host.schema_files import load_schemas
 from reconciler.resources.manifest import ParsedFile, parse_manifest
 from reconciler.sim.shrinking import shrink
-from reconciler.sim.soak import KINDS, Outcome, Plan, RunFailed, soak
+from reconciler.sim.soak import KINDS, NEED_FENCING, Outcome, Plan, RunFailed, soak
+from reconciler.sim.swarm import mixed
 from reconciler.testing.confirming import manual_fencer
 
 
 def main() -> int:
     """0 when nothing went wrong."""
     chosen = _parser().parse_args()
-    if chosen.stutter and any(getattr(chosen, kind) for kind in {"all", *KINDS} - {"fencing"}):
+    if chosen.stutter and any(getattr(chosen, kind) for kind in {"all", "swarm", *KINDS} - {"fencing"}):
         _parser().error("--stutter goes with no other accidents: those may restart VMs")
     began, virtual, runs, failed = time.monotonic(), 0.0, 0, 0
 
     def enough(begun: int) -> bool:
+        if failed >= chosen.failures:
+            return True
         if chosen.runs or chosen.hours:
             return begun >= chosen.runs if chosen.runs else virtual >= chosen.hours * 3600
         return time.monotonic() - began >= chosen.seconds
@@ -68,6 +71,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--hours", type=float, default=0.0, help="or after so many virtual hours without a fault"
     )
+    parser.add_argument("--failures", type=int, default=10, help="begin no more runs after so many (10)")
     parser.add_argument(
         "--jobs", type=int, default=1, help=f"runs at a time (1); there are {os.cpu_count()} CPUs"
     )
@@ -77,7 +81,11 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--density", type=float, default=0.5, help="faults that begin in a second (0.5)")
     parser.add_argument("--pace", type=float, default=2.0, help="seconds between two actions of users (2)")
     for kind, text in KINDS.items():
-        parser.add_argument(f"--{kind}", action="store_true", help=text)
+        more = "; implies --fencing" if kind in NEED_FENCING else ""
+        parser.add_argument(f"--{kind}", action="store_true", help=text + more)
+    parser.add_argument(
+        "--swarm", action="store_true", help="each run draws its density, its pace and more of those kinds"
+    )
     parser.add_argument("--all", action="store_true", help=f"all of --{', --'.join(KINDS)}")
     parser.add_argument(
         "--stutter", action="store_true", help="hosts only swap and lines jitter: no fence, no restart"
@@ -93,9 +101,9 @@ def _parser() -> argparse.ArgumentParser:
 def _plans(chosen: argparse.Namespace) -> Iterator[Plan]:
     first = chosen.seed if chosen.seed is not None else SystemRandom().randrange(1_000_000)
     kinds = {kind: chosen.all or getattr(chosen, kind) for kind in KINDS}
-    kinds["fencing"] |= chosen.stutter
+    kinds["fencing"] |= chosen.stutter or any(kinds[kind] for kind in NEED_FENCING)
     for seed in count(first):
-        yield Plan(
+        plan = Plan(
             seed=seed,
             nodes=chosen.nodes,
             seconds=chosen.length,
@@ -106,6 +114,7 @@ def _plans(chosen: argparse.Namespace) -> Iterator[Plan]:
             stutter=chosen.stutter,
             **kinds,
         )
+        yield mixed(plan) if chosen.swarm else plan
 
 
 def _run(plan: Plan, patience: float) -> tuple[float, str]:

@@ -62,19 +62,20 @@ KINDS = {
     "moves": "VMs are migrated, with vcl and past it, and migrations break off",
     "drains": "nodes are cordoned, drained and brought back",
     "backups": "old manifest directories are put back",
-    "machines": "with --fencing: hosts are replaced, and called otherwise",
-    "disks": "with --fencing: disks and pools are renamed, cloned and purged",
+    "machines": "hosts are replaced, and called otherwise",
+    "disks": "disks and pools are renamed, cloned and purged",
     "stores": "older stores are put back",
-    "snapshots": "with --fencing: snapshots are taken, and VMs go back to them",
-    "clones": "with --fencing: new VMs are made of snapshots, and run only when somebody starts them",
-    "restores": "with --fencing: VMs are backed up and restored, and the target fails",
-    "operators": "with --fencing: disks are plugged, guests paused and restarted, all is shut down",
+    "snapshots": "snapshots are taken, and VMs go back to them",
+    "clones": "new VMs are made of snapshots, and run only when somebody starts them",
+    "restores": "VMs are backed up and restored, and the target fails",
+    "operators": "disks are plugged, guests paused and restarted, all is shut down",
     "rules": "constraints, priorities, ranks and capacities change, and VMs are rebalanced",
-    "guests": "with --fencing: guests crash, hang and refuse things, hypervisors and Ceph are slow",
+    "guests": "guests crash, hang and refuse things, hypervisors and Ceph are slow",
     "gear": "VMs have UEFI, TPMs and GPUs, get memory while they run, and start after each other",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
+NEED_FENCING = ("machines", "disks", "snapshots", "clones", "restores", "operators", "guests")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
