@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass
 
 from reconciler.resources.virtualmachine import DiskFormat
@@ -163,6 +164,13 @@ class Holder:
     tag: str = ""
     shared: bool = False
     fenced: bool = False
+
+    def cure(self, image: RbdName) -> str:
+        """How a person frees an image of this network client, also one that is no VM's disk."""
+        if self.watching:
+            return "stop that first"
+        command = shlex.join(["rbd", "lock", "rm", "--", image.spec, self.lock, self.entity])
+        return f"only its lock is there; if it is surely dead, or done with the image: `{command}`"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

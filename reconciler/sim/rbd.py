@@ -87,7 +87,7 @@ class SimRbd:
                 f"the image '{image}' has {format_bytes(found.size)}: never shrunk to {format_bytes(size)}"
             )
         if size > found.size:
-            self._refuse_held(image, found)
+            self._refuse_held(self._name(image))
             found.size = size
         return self._info(image, found)
 
@@ -97,7 +97,7 @@ class SimRbd:
         found = self.ceph.images.get(name)
         if found is None:
             return None
-        self._refuse_held(image, found)
+        self._refuse_held(self._name(image))
         if clones := self._clones(name.path) or self._clones(f"{name.path}@"):
             raise HasClones(f"the image '{image}' is the template of {', '.join(clones)}")
         self.ceph.trash.append((name, self.ceph.images.pop(name)))
@@ -193,7 +193,7 @@ class SimRbd:
         """See SnapshotPool."""
         await self._answers(60.0)
         found = self.ceph.find(self._name(image))
-        self._refuse_held(image, found)
+        self._refuse_held(self._name(image))
         kept = self.ceph.find(self._name_at(image, name))
         found.content = "half of it"
         await asyncio.sleep(self.revert_seconds)
@@ -258,9 +258,11 @@ class SimRbd:
             for client in clients
         )
 
-    def _refuse_held(self, image: str, found: SimImage) -> None:
-        if held := self._who(found):
-            raise ImageInUse(f"the image '{image}' is held by {held[0].description}")
+    def _refuse_held(self, name: RbdName) -> None:
+        if held := self._who(self.ceph.find(name)):
+            raise ImageInUse(
+                f"the image '{name.spec}' is held: {held[0].description}", cure=held[0].cure(name)
+            )
 
     def _make(self, content: Content) -> SimImage:
         id = f"{self.ceph.next_number():x}"
@@ -275,7 +277,7 @@ class SimRbd:
             size, allocated, data = self._file(content)
         else:
             source = self.ceph.find(name)
-            self._refuse_held(name.spec, source)
+            self._refuse_held(name)
             size, allocated, data = source.size, source.allocated, source.content
         clone = name is not None and isinstance(content, CloneOf)
         if allocated > self.ceph.free and not clone:

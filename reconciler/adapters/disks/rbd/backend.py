@@ -143,7 +143,8 @@ class RbdBackend:
         found = await self.holders(image, timeout=timeout)
         if found:
             raise ImageInUse(
-                f"the image '{image}' cannot be grown: {found[0].description}", cure="stop that first"
+                f"the image '{image}' cannot be grown: {found[0].description}",
+                cure=found[0].cure(self._images.name(image)),
             )
         await self._call(lambda: self._images.resize(image, size), timeout)
         return await self._existing(image, timeout)
@@ -332,7 +333,7 @@ class RbdBackend:
             opened, source = image_source(context, name.image)
             with contextlib.closing(opened):
                 if "@" not in name.image:
-                    self._images.refuse_writers(name.spec, opened)
+                    self._images.refuse_writers(name, opened)
                 self._write(source, name.spec, partial, size, progress, stop)
 
     def _write(

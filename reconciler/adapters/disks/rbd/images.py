@@ -139,7 +139,7 @@ class Images:
             with open_at(parents, image, snapshot) as opened:
                 size, base = int(opened.size()), snapshot or None
                 if base is None:
-                    self.refuse_writers(template.spec, opened)
+                    self.refuse_writers(template, opened)
                     base = _unchanged_since(opened, size)
             if snapshot or base is None:
                 with rbd.Image(parents, image) as opened:
@@ -196,7 +196,7 @@ class Images:
         move it all the same, since the lock's owner hands the lock over."""
         with self._answers(image), self.context() as context:
             with rbd.Image(context, image, read_only=True) as opened:
-                self.refuse_writers(image, opened)
+                self.refuse_writers(self.name(image), opened)
                 clones = children(opened)
             if clones:
                 raise HasClones(
@@ -270,11 +270,13 @@ class Images:
         listed = blocklist.read(self.cluster)
         return tuple(replace(holder, fenced=listed.covers(holder.client)) for holder in found)
 
-    def refuse_writers(self, image: str, opened: Any) -> None:
+    def refuse_writers(self, name: RbdName, opened: Any) -> None:
         """Raises ImageInUse when anybody else has an open image open for writing or locked."""
         found = _who(opened, self.cluster.own_entity())
         if found:
-            raise ImageInUse(f"the image '{image}' is held: {found[0].description}", cure="stop that first")
+            raise ImageInUse(
+                f"the image '{name.spec}' is held: {found[0].description}", cure=found[0].cure(name)
+            )
 
 
 def open_at(context: Any, image: str, snapshot: str) -> Any:

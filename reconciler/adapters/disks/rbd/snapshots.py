@@ -79,7 +79,7 @@ def announce(images: Images, image: str, name: str) -> None:
 def revert(images: Images, image: str, name: str) -> None:
     """As long as it takes: RBD writes each object anew. Raises ImageInUse."""
     with images.readable(image) as opened:
-        images.refuse_writers(image, opened)
+        images.refuse_writers(images.name(image), opened)
         _require(opened, image, name)
     with images.writable(image) as opened:
         opened.rollback_to_snap(PREFIX + name)

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -143,6 +144,25 @@ async def test_clones_share_a_snapshot_until_the_template_changes(backend: RbdBa
         assert clone.read(0, 5) == b"newer"
     with rbd.Image(context, "a", read_only=True) as clone:
         assert clone.read(0, 5) == bytes(5)
+
+
+@pytest.mark.parametrize("content", [CloneOf, CopyOf])
+async def test_a_lock_that_is_left_on_a_template_goes_by_the_command_in_the_error(backend, pool, content):
+    template, conf = await make(backend, "template"), ["--conf", pool.conf]
+    lock = ["lock", "add", "--", f"{pool.pool}/{pool.namespace}/template", "-it's mine"]
+    subprocess.run(["rbd", *conf, *lock], check=True, timeout=120)
+    with pytest.raises(ImageInUse) as caught:
+        await make(backend, "a", content(path=template.path))
+    program, *words = shlex.split(caught.value.cure.split("`")[1])
+    subprocess.run([program, *conf, *words], check=True, timeout=120)
+    assert (await make(backend, "a", content(path=template.path))).size == template.size
+
+
+async def test_nobody_is_told_to_break_the_lock_of_a_client_that_has_the_template_open(backend, pool):
+    template = await make(backend, "template")
+    with qemu(pool, "template"), pytest.raises(ImageInUse) as caught:
+        await make(backend, "a", CloneOf(path=template.path))
+    assert caught.value.cure == "stop that first"
 
 
 def touched(opened: Any) -> list[int]:
