@@ -96,7 +96,8 @@ class SnapshotImages:
             elif whole:
                 raise ImageMissing(
                     f"disk '{image.disk}' of '{vm}' has no image {where(image.pool, image.image)}",
-                    cure=f"`vcl start {vm}` makes a disk that is new or to be restored; else bring it back",
+                    cure=f"`vcl start {vm}` makes a disk that is new or to be restored; "
+                    "if the image was moved or removed, put it back under that name",
                 )
         return found
 
