@@ -32,6 +32,7 @@ from reconciler.sim.people.keeping.keepers import Keepers
 from reconciler.sim.people.operators import Operators
 from reconciler.sim.people.stewards import Stewards
 from reconciler.sim.people.storekeepers import Storekeepers
+from reconciler.sim.people.strangers import Strangers
 from reconciler.sim.people.technicians import Technicians
 from reconciler.sim.people.users import VMS, Users
 from reconciler.sim.scenarios.ambushes import Ambushes
@@ -72,10 +73,11 @@ KINDS = {
     "rules": "constraints, priorities, ranks and capacities change, and VMs are rebalanced",
     "guests": "guests crash, hang and refuse things, hypervisors and Ceph are slow",
     "gear": "VMs have UEFI, TPMs and GPUs, get memory while they run, and start after each other",
+    "strangers": "other programs open images, and some die with their lock",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
-NEED_FENCING = ("machines", "disks", "snapshots", "clones", "restores", "operators", "guests")
+NEED_FENCING = ("machines", "disks", "snapshots", "clones", "restores", "operators", "guests", "strangers")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,6 +110,7 @@ class Plan:
     rules: bool = False
     guests: bool = False
     gear: bool = False
+    strangers: bool = False
     ambushes: bool = False
 
     def __str__(self) -> str:
@@ -222,6 +225,8 @@ class _Run:
             Backups(self._cluster, self._invariants.files, plan.seed).begin(agenda, plan.pace)
         if plan.machines:
             self._technicians.begin(agenda, plan.pace)
+        elif plan.disks:
+            self._technicians.boot_when_told()
         if plan.snapshots:
             Keepers(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.clones:
@@ -238,6 +243,8 @@ class _Run:
             Moods(self._cluster, plan.seed).begin(agenda, plan.pace)
         if self._site is not None:
             Monitors(self._site, plan.seed).begin(agenda)
+            if plan.strangers:
+                Strangers(self._site, plan.seed).begin(agenda, plan.pace)
         ambushes = Ambushes(self._cluster, agenda, plan.seed)
         if plan.ambushes:
             ambushes.begin(plan.pace)

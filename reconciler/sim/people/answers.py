@@ -10,6 +10,7 @@ from random import Random
 from reconciler.loops.reports.cluster import view_of
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
+from reconciler.resources.images import RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import Claim, Event, SpecRecord, load
@@ -35,6 +36,7 @@ ARRIVED = re.compile(r"that has arrived: `virsh destroy (\S+)`")
 CUT_OFF = re.compile(r"has to start anew: `virsh destroy (\S+)`")
 HOLDER = re.compile(r"by VM (\S+) on \S+; stop the other one")
 LEFT_BY = re.compile(r"of an earlier run of VM ([^\s;]+)")
+LOCKED = re.compile(r"`rbd lock rm -- (\S+)/(\S+) .* client\.(\d+)`")
 PATIENT = 10.0
 """Seconds until a question that still stands is answered again."""
 
@@ -65,11 +67,13 @@ class Answers:
             self._save(vm, self._disk(status.failures.message))
         elif gone := GONE.search(status.failures.message):
             self._bring_back(gone[1])
+        elif locked := LOCKED.search(status.message):
+            by_hand.remove_lock(cluster, RbdName(pool=locked[1], image=locked[2]), locked[3])
         elif "not started by vcl" in status.message:
             by_hand.destroy(cluster, vm)
             ask_to_unlock(cluster, first, vm)
-        elif set(LEFT_BY.findall(status.message)) - {vm}:  # its own dead clients vcl has to cut off
-            ask_to_unlock(cluster, first, vm)
+        elif "not a client that vcl knows" in status.message or set(LEFT_BY.findall(status.message)) - {vm}:
+            ask_to_unlock(cluster, first, vm)  # its own dead clients vcl has to cut off
         elif END.search(status.message) or self._outlives(vm):
             by_hand.destroy(cluster, vm)
         elif running(cluster, vm):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from reconciler.resources.domains import ExitReason, PauseReason
+from reconciler.resources.images import RbdName
 from reconciler.sim.guests.guests import Arrival, Guest, Life, end
 from reconciler.sim.site.cluster import SimCluster
 
@@ -120,3 +121,13 @@ def _original(cluster: SimCluster, name: str) -> list[tuple[str, Guest]]:
     if any(cluster.wire.job(cluster.hosts[host].node, name) for host, _ in found):
         return found
     return [(host, guest) for host, guest in found if guest.arrival is not Arrival.COMPLETE] or found
+
+
+def remove_lock(cluster: SimCluster, name: RbdName, client: str) -> None:
+    """`rbd lock rm`, of the client with that number; it is blocklisted with it."""
+    assert cluster.site is not None
+    image = cluster.site.images.images.get(name)
+    if image is not None and image.lock is not None and image.lock.endswith(f"/{client}"):
+        cluster.world.say(f"rbd lock rm {name.spec}")
+        cluster.site.images.block(image.lock)
+        image.lock = None

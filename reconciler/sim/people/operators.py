@@ -26,15 +26,17 @@ from reconciler.sim.site.ports import POOL_NAME
 from reconciler.sim.world import Agenda
 
 SPARE = "spare"
-"""An image that is there from the beginning, and goes from VM to VM."""
+"""A disk that goes from VM to VM."""
+IMAGES = (SPARE, "second")
+"""What it may be; they are there from the beginning."""
 DISKS = re.compile(r"^(  disks: \[.*\})\]$", re.MULTILINE)
-PLUGGED = f", {{name: {SPARE}, pool: {POOL_NAME}, image: {SPARE}}}"
+PLUGGED = re.compile(rf", {{name: {SPARE}, [^}}]*}}")
 NOTE = re.compile(r"\A# .*\n")
 
 
 class Operators:
     """They plug a disk in and out; pause, reset, restart and destroy guests; and shut the cluster down, or
-    one host. At the end they start and resume what they have to."""
+    one host, at times to the power. At the end they switch on, start and resume what they have to."""
 
     def __init__(self, cluster: SimCluster, seed: int) -> None:
         self._cluster = cluster
@@ -46,7 +48,8 @@ class Operators:
         """Furnish the site, and act now and then."""
         site = self._cluster.site
         assert site is not None
-        site.images.images[RbdName(pool=POOL, image=SPARE)] = SimImage(id="5ba4e", size=1 << 30)
+        for number, image in enumerate(IMAGES):
+            site.images.images[RbdName(pool=POOL, image=image)] = SimImage(id=f"5ba4e{number}", size=1 << 30)
         agenda.now_and_then(self._random, 2 * pace, self._plug)
         agenda.now_and_then(self._random, 2 * pace, self._tell)
         agenda.now_and_then(self._random, 40 * pace, self._shut_down)
@@ -77,10 +80,20 @@ class Operators:
         for vm in sorted(VMS, key=chosen.__eq__) if self._cluster.world.node(on).on else ():
             path = vm_file(vm)
             text = self._cluster.hosts[on].directory.files.get(path, b"").decode()
-            if PLUGGED in text and careful:
-                self._save(on, path, "out", text.replace(PLUGGED, ""))
-            elif vm == chosen and PLUGGED not in text and DISKS.search(text):
-                self._save(on, path, "in", DISKS.sub(rf"\1{PLUGGED}]", text))
+            if PLUGGED.search(text) and careful:
+                self._save(on, path, "out", PLUGGED.sub("", text))
+            elif vm == chosen and not PLUGGED.search(text) and DISKS.search(text):
+                self._save(on, path, "in", DISKS.sub(rf"\1{_entry(SPARE)}]", text))
+                if self._random.random() < 0.4:
+                    other = self._random.choice((IMAGES[1], f"{SPARE}, readOnly: true"))
+                    wait = self._random.choice((0.01, 0.1, 1.0, 4.0)) * self._random.random()
+                    self._cluster.world.schedule.call_later(wait, self._correct, on, path, other)
+
+    def _correct(self, on: str, path: str, image: str) -> None:
+        """They meant another image, or one that is only read; the first may be on its way to the guest."""
+        text = self._cluster.hosts[on].directory.files.get(path, b"").decode()
+        if self._cluster.world.node(on).on and PLUGGED.search(text):
+            self._save(on, path, f"in as {image}", PLUGGED.sub(_entry(image), text))
 
     def _save(self, on: str, path: str, way: str, text: str) -> None:
         self._serial += 1
@@ -101,14 +114,20 @@ class Operators:
 
     def _shut_down(self) -> None:
         cluster, random = self._cluster, self._random
-        request = ShutdownRequest(deadline=random.choice((0.0, 5.0, 60.0)), local=random.random() < 0.4)
+        deadline, local = random.choice((0.0, 5.0, 60.0)), random.random() < 0.4
+        request = ShutdownRequest(deadline=deadline, local=local, power_off=random.random() < 0.4)
         ask_to_shut_down(cluster, self._on(), request)
         for _ in range(2):
             cluster.world.schedule.call_later(random.uniform(0.0, 30.0), self._start, self._on())
 
     def _start(self, on: str) -> None:
+        self._switch_on()
         if not self.at_work:
             ask_to_start(self._cluster, on)
+
+    def _switch_on(self) -> None:
+        while self._cluster.switched_off:
+            self._cluster.world.node(self._cluster.switched_off.pop()).power_on()
 
     def _go_on(self) -> None:
         """For ever: the store may be away, or an older one be put back."""
@@ -119,6 +138,11 @@ class Operators:
             # An older store may not know of the pause, and drops the restart or resume that would end it.
             if intent.paused or (older and vm in paused):
                 ask_of_vm(cluster, self._on(), Verb.RESUME, vm)
+        self._switch_on()
         if any(host.orders.stand for host in cluster.hosts.values()):
             self._start(self._on())
         cluster.world.schedule.call_later(2.0, self._go_on)
+
+
+def _entry(image: str) -> str:
+    return f", {{name: {SPARE}, pool: {POOL_NAME}, image: {image}}}"

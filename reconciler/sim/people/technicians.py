@@ -47,6 +47,7 @@ class Technicians:
     def begin(self, agenda: Agenda, pace: float) -> None:
         """Now and then. Afterwards they finish what they have begun."""
         agenda.now_and_then(self._random, 10 * pace, self._act)
+        self.boot_when_told()
         self._look()
 
     def _act(self) -> None:
@@ -148,7 +149,6 @@ class Technicians:
         its wrong name back: with another id it would be neither node."""
         cluster = self._cluster
         cluster.world.schedule.call_later(5 * PAUSE, self._look)
-        self._boot_when_told()
         waiting = [host for host in sorted(cluster.hosts) if self._waits(host)]
         others = [name for name in sorted(cluster.hosts) if cluster.loops(name) is not None]
         if len(others) <= len(cluster.world.storage.cluster.list(keys.MEMBERS).items) // 2:
@@ -162,7 +162,9 @@ class Technicians:
             self._say_down(host, others[0], cluster.world.node(host).power_on)
         self._forget_wrong_names(others)
 
-    def _boot_when_told(self) -> None:
+    def boot_when_told(self) -> None:
+        """From now on: vcl may ask for that where no machine breaks, too, of a host with VMs on files."""
+        self._cluster.world.schedule.call_later(5 * PAUSE, self.boot_when_told)
         for host in sorted(self._cluster.hosts):
             value, machine = stored(self._cluster, keys.fence(host)), self._cluster.world.node(host)
             asked = value is not None and f"reboot {host}" in str(load(FenceRecord, value).missing)

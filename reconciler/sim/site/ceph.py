@@ -133,7 +133,7 @@ class SiteCeph:
 
     def bars(self, host: str) -> bool:
         """Whether the OSDs refuse whatever comes from its addresses."""
-        return bool(self.blocklist.entries) and self.blocklist.bars(f"{self.world.node(host).address}:0/1")
+        return bool(self.blocklist.entries) and self.blocklist.bars(f"{self.world.node(host).address}:0/0")
 
     def living(self, host: str) -> tuple[Guest, ...]:
         """The guests whose process is there."""

@@ -115,6 +115,8 @@ class SimCluster:
         self.files = SimFiles()
         self.backups = SimBackups()
         """What all hosts have mounted."""
+        self.switched_off: list[str] = []
+        """The hosts that a shutdown has switched off, until somebody sees to them."""
         self.nvram_template = ""
         """The file with the UEFI variables that guests begin with, on each host from its next start on."""
         self.flags = SimFlags()
@@ -408,6 +410,7 @@ class SimCluster:
     def _goes_off(self, name: str) -> None:
         """Its host, a moment after it was told to: whoever tells it runs there."""
         self.world.schedule.call_later(SWITCH_SECONDS, self.world.node(name).power_off)
+        self.world.schedule.call_later(SWITCH_SECONDS, self.switched_off.append, name)
 
     def _pool(self, ports: NodePorts, name: str, spec: StoragePoolSpec) -> DiskBackend:
         """A pool of the world's Ceph, or a directory, of all hosts or of each its own."""

@@ -173,10 +173,10 @@ class _Lifecycle(LentLifecycle):
         seen = await self._inner.observe(name, timeout=timeout)
         if image is None or isinstance(seen, Gone):
             return
-        if comes:
-            self._site.started(self._host, name, seen.incarnation, (image,))
-        else:
+        if not comes:
             self._site.let_go(seen.incarnation, image)
+        elif image.path in definition.writable:  # who only reads does not watch
+            self._site.started(self._host, name, seen.incarnation, (image,))
 
     async def destroy(self, name: str, *, uid: str, timeout: float) -> None:
         await self._inner.destroy(name, uid=uid, timeout=timeout)

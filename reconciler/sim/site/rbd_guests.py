@@ -67,7 +67,9 @@ class _Lifecycle(LentLifecycle):
         before = await self.shape(name, timeout=timeout)
         await super().change(definition, change, timeout=timeout)
         if isinstance(change, AttachDisk) and change.disk not in before.disks:
-            self._open(name, json.loads(definition.document)["disks"][change.disk])
+            path = json.loads(definition.document)["disks"][change.disk]
+            if path in definition.writable:
+                self._open(name, path)
         if isinstance(change, DetachDisk) and change.disk in before.disks:
             self._close(name, before.disks[change.disk])
 

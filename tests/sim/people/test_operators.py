@@ -6,12 +6,13 @@ from collections.abc import Iterator
 
 import pytest
 
+from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.planning.guests.intents import Verb
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.people.operators import SPARE, Operators
 from reconciler.sim.people.users import VMS
 from reconciler.sim.scenarios.expect import running
-from reconciler.sim.scenarios.verbs import ask_of_vm
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_shut_down
 from reconciler.sim.scenarios.writing import virtual_machine
 from reconciler.sim.world import Agenda, World
 from tests.loops.people import put_back
@@ -35,7 +36,7 @@ def test_the_spare_disk_goes_from_guest_to_guest_and_all_run_in_the_end(site: Si
     agenda.play(site.world.schedule)
     site.world.run_for(agenda.ends + 30.0)
     assert len(writers) > 2
-    for words in ("vcl pause", "vcl restart", "vcl reset", "vcl cluster start"):
+    for words in ("vcl pause", "vcl restart", "vcl reset", "vcl cluster start", "as second", "readOnly"):
         assert site.world.log.said(words)
     assert [vm for vm in (*VMS, "web") if not running(site.cluster, vm)] == []
 
@@ -77,3 +78,10 @@ def test_a_pause_that_an_older_store_does_not_know_lasts_until_they_resume_the_g
     assert world.log.said("paused outside vcl; `vcl resume a` lets it go on")
     Operators(cluster, 3).begin(Agenda(1.0), 1e9)
     world.run_until(lambda: running(cluster, "a"), 10.0, "it goes on")
+
+
+def test_they_switch_the_hosts_on_that_a_shutdown_has_switched_off(site):
+    ask_to_shut_down(site.cluster, "r1", ShutdownRequest(deadline=5.0, power_off=True))
+    site.world.run_until(lambda: not any(node.on for node in site.world.nodes), 60.0, "all are off")
+    Operators(site.cluster, 3).begin(Agenda(1.0), 1e9)
+    site.world.run_until(lambda: running(site.cluster, "web"), 60.0, "it runs again")

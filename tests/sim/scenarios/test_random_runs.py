@@ -128,6 +128,11 @@ def test_disks_are_plugged_and_the_cluster_is_shut_down_among_faults() -> None:
     assert soak(plan, parse).writes > 0
 
 
+def test_vms_run_in_the_end_whoever_else_has_opened_their_images():
+    plan = Plan(seed=1, seconds=30.0, density=0.02, pace=0.3, fencing=True, disks=True, strangers=True)
+    assert soak(plan, parse).writes > 0
+
+
 def test_rules_for_placement_change_among_faults() -> None:
     plan = Plan(seed=1, seconds=60.0, density=0.1, pace=1.0, fencing=True, drains=True, rules=True)
     assert soak(plan, parse).writes > 0
