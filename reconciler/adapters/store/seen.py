@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import json
-import os
+import threading
 from pathlib import Path
 
+from reconciler.adapters.host.durable import save_text
 from reconciler.planning.membership.store_memory import Seen
 from reconciler.resources.codec import decode, encode
 from reconciler.resources.errors import InvalidInput, VclError
 
 
 class SeenFile:
-    """`load` and `save`; a save is atomic, and survives a crash of the daemon."""
+    """`load` and `save`; a save is atomic, and survives a power cut."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
+        self._writing = threading.Lock()
 
     def load(self) -> Seen | None:
         """What was seen, None at the very first start. VclError when the file is damaged."""
@@ -31,11 +33,5 @@ class SeenFile:
 
     def save(self, seen: Seen) -> None:
         """Remember. Raises VclError when the disk refuses."""
-        fresh = self._path.with_suffix(".new")
-        try:
-            fresh.write_text(json.dumps(encode(seen)), encoding="utf-8")
-            os.replace(fresh, self._path)
-        except OSError as error:
-            raise VclError(
-                f"cannot write {self._path}: {error.strerror}", cure="make room on its disk"
-            ) from error
+        with self._writing:  # the thread of a caller that was cancelled may still be at it
+            save_text(self._path, json.dumps(encode(seen)))
