@@ -228,11 +228,11 @@ class Daemon:
 
     async def _with_store(self, entered: _Entered, ready: Callable[[], None]) -> None:
         outside, begun, cache = entered.outside, entered.begun, entered.cache
-        self._frozen, seen = entered.trust.frozen, entered.trust.seen
-        if self._frozen and seen is not None:
+        self._frozen = entered.trust.frozen
+        if self._frozen:
             log.error("frozen: %s", self._frozen)
-            # Until it is accepted or proves to be the right one: its numbers grow from here on.
-            self._seen_file.save(replace(seen, doubted=True, session=begun.session))
+        if entered.trust.first is not None:
+            self._seen_file.save(entered.trust.first)
         if entered.trust.past.doubt:
             log.warning("accepting the store: %s", entered.trust.past.doubt)
         writer = Writer(outside.store, cache, IDS)

@@ -36,7 +36,7 @@ class Remembering:
     ) -> None:
         self._node = node
         self._frozen, self._seen = trust.frozen, trust.seen
-        self._last = last
+        self._last = replace(last, former=trust.past.former)
         self._keep_seen = keep_seen
         self._keep_run = keep_run
         self._saved: Seen | None = None
@@ -44,7 +44,7 @@ class Remembering:
     async def run(self) -> None:
         clock, due = self._node.ports.clock, 0.0
         while True:
-            if self._keep_members() and (clock.monotonic() >= due or self._has_other_vms()):
+            if self._keep_members() and (clock.monotonic() >= due or self._is_behind()):
                 await self._look()
                 due = clock.monotonic() + SEEN_EVERY - LOOK / 2
             await asyncio.sleep(LOOK)
@@ -65,8 +65,8 @@ class Remembering:
         )
         return True
 
-    def _has_other_vms(self) -> bool:
-        return self._saved is not None and self._saved.vms != known_vms(self._node.views)
+    def _is_behind(self) -> bool:
+        return self._saved is None or self._saved.vms != known_vms(self._node.views)
 
     async def _look(self) -> None:
         node = self._node
@@ -76,5 +76,5 @@ class Remembering:
             return  # what was seen before it was away is on disk; what comes after is looked at again
         seen = most(self._seen, replace(now, vms=known_vms(node.views))) if now is not None else None
         if seen is not None and seen != self._saved:
-            self._keep_seen(seen)
+            await asyncio.to_thread(self._keep_seen, seen)  # no heartbeat waits for a busy disk
             self._seen = self._saved = seen

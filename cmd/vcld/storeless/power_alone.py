@@ -69,6 +69,7 @@ class PowerAlone:
             PowerDownContext(
                 node=self._node,
                 cluster_uid=uid,
+                former=last.former if last is not None else (),
                 clock=CLOCK,
                 keeper=keeper,
                 controllers=self._controllers,

@@ -184,7 +184,7 @@ class Agent:
             self.left = ()
             for controller in context.controllers.values():
                 domains = await controller.lifecycle.inventory(timeout=timeout)
-                self.left += tuple(d.name for d in domains if d.cluster_uid == context.cluster_uid)
+                self.left += tuple(d.name for d in domains if self._is_ours(d))
             if self.left:
                 return False
             for name in self._known():
@@ -197,12 +197,15 @@ class Agent:
                     seen = await found.lifecycle.observe(
                         name, uid=claim.uid if claim else "", timeout=timeout
                     )
-                    if not isinstance(seen, Gone) and seen.cluster_uid == context.cluster_uid:
+                    if not isinstance(seen, Gone) and self._is_ours(seen):
                         return False
         except ControllerUnavailable as error:
             log.info("not known to be empty: %s", error)
             return False
         return calm and self._is_calm()
+
+    def _is_ours(self, domain: Observed) -> bool:
+        return domain.cluster_uid == self._context.cluster_uid or self._context.owns(domain)
 
     def _is_calm(self) -> bool:
         """Whether nothing is under way that could make a guest, or write to an image."""

@@ -3,20 +3,22 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from reconciler.loops.membership.session import Begun
-from reconciler.planning.membership.store_memory import ACCEPT, Seen, StorePast, accepted, doubt
+from reconciler.planning.membership.store_memory import ACCEPT, Seen, StorePast, accepted, doubt, joining
 from reconciler.ports.store import Store
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trust:
-    """`frozen`: why nothing may be changed, or empty; `seen`: what later sights of the store are added to."""
+    """`frozen`: why nothing may be changed, or empty; `seen`: what later sights of the store are added to.
+    `first`: what has to be on the host's disk before any loop runs."""
 
     seen: Seen | None
     past: StorePast
     frozen: str = ""
+    first: Seen | None = None
 
 
 async def trust(store: Store, known: Seen | None, begun: Begun, *, accept: bool = False) -> Trust:
@@ -29,6 +31,8 @@ async def trust(store: Store, known: Seen | None, begun: Begun, *, accept: bool 
         seen = accepted(known, begun.seen) if known is not None and why else known
         vms = known.vms if known is not None else ()
         past = StorePast(clusters=clusters, doubt=why or "a person asked for it", vms=vms)
-        return Trust(seen=seen, past=past)
+        return Trust(seen=seen, past=past, first=joining(known, begun.seen) if known and why else None)
     past = StorePast(clusters=clusters, known=known is not None and not why)
-    return Trust(seen=known, past=past, frozen=f"{why}: {ACCEPT}" if why else "")
+    # Until it is accepted or proves to be the right one: its numbers grow from here on.
+    doubted = replace(known, doubted=True, session=begun.session) if known and why else None
+    return Trust(seen=known, past=past, frozen=f"{why}: {ACCEPT}" if why else "", first=doubted)

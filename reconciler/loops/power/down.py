@@ -65,6 +65,8 @@ class PowerDownContext:
     only_here: Callable[[str], bool] = lambda vm: False
     unfinished: Callable[[], str] = str
     switch: HostSwitch | None = None
+    former: tuple[str, ...] = ()
+    """The node's earlier clusters: a guest has the mark of a lost store until it is taken over."""
 
 
 class PowerDown:
@@ -176,7 +178,7 @@ class PowerDown:
         """This node's guests of this cluster, and whether that is all: every controller has said."""
         context = self._context
         found: list[tuple[ResourceController, Observed]] = []
-        whole = True
+        whole, ours = True, {context.cluster_uid, *context.former}
         for name, controller in sorted(context.controllers.items()):
             try:
                 async with asyncio.timeout(2 * CALL_SECONDS):
@@ -185,9 +187,7 @@ class PowerDown:
                 self._failed(f"controller {name}", error)
                 whole = False
                 continue
-            found += (
-                (controller.lifecycle, each) for each in domains if each.cluster_uid == context.cluster_uid
-            )
+            found += ((controller.lifecycle, each) for each in domains if each.cluster_uid in ours)
         return found, whole
 
     def _standing(self, order: ShutdownOrder, machines: Machines) -> Standing:

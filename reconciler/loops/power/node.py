@@ -42,6 +42,7 @@ class NodePowerContext:
 
     node: str
     cluster_uid: str
+    former: tuple[str, ...] = ()
     clock: Clock
     ids: Ids
     keeper: OrderKeeper
@@ -78,6 +79,7 @@ class NodePower:
             PowerDownContext(
                 node=context.node,
                 cluster_uid=context.cluster_uid,
+                former=context.former,
                 clock=context.clock,
                 keeper=context.keeper,
                 controllers=context.controllers,

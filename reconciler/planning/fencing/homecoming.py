@@ -19,7 +19,7 @@ from reconciler.resources.membership import Member
 class LastRun:
     """What the daemon's last run has left on the host's own disk. `members`: whom it knew, itself included.
     No `cluster_uid`: it never reached its store. `node`: as which it ran, empty in files of versions that did
-    not note it."""
+    not note it. `former`: the clusters whose marks its guests may have besides."""
 
     boot_id: str
     machine_id: str
@@ -27,6 +27,7 @@ class LastRun:
     session: int = 0
     members: Mapping[str, Member] = field(default_factory=dict)
     node: str = ""
+    former: tuple[str, ...] = ()
 
 
 def kept_out_by(node: str, guests: Iterable[str]) -> str:
@@ -62,7 +63,7 @@ def way_in(last: LastRun | None, now: LastRun) -> str:
     if last is not None and speaks_for(last, now):
         return (
             f"nothing of the cluster may be left on it; `vcl describe node {now.node}` on another node says "
-            "what its return waits for"
+            "what its return waits for. If the store was made anew since, reboot this host"
         )
     if last is not None and speaks_for(last, replace(now, node=last.node)):
         return (

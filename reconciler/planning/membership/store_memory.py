@@ -26,7 +26,7 @@ class Seen:
     `txn`: the id of the transaction that made `revision`; empty in files of versions that did not note it.
     `session`: the highest number that a session of this node has had, in whatever store.
     `doubted`: the store that came after this was found to be another one, and nobody has accepted it.
-    `clusters`: those to which the node belonged before this one.
+    `clusters`: those to which the node belonged before this one, or which it has begun to join.
     `vms`: the names of those that the cluster had: they may run, whatever an older store and the files say.
     """
 
@@ -51,6 +51,11 @@ class StorePast:
     doubt: str = ""
     known: bool = False
     vms: tuple[str, ...] = ()
+
+    @property
+    def former(self) -> tuple[str, ...]:
+        """The clusters that it remembers, in order."""
+        return tuple(sorted(self.clusters or ()))
 
     def owns(self, domain: Observed, node: str, cluster_uid: str) -> bool:
         """Whether vcl made the domain for this node's cluster, or for one that the node belonged to."""
@@ -89,6 +94,12 @@ def doubt(before: Seen | None, now: Seen, then: str | None = None) -> str:
             f"its log no longer says whether it is the right one by now"
         )
     return ""
+
+
+def joining(before: Seen, now: Seen) -> Seen:
+    """What to remember before a guest gets the mark of an accepted store's cluster. The daemon may end before
+    the acceptance is complete, and a guest with a mark that its node does not know is started once more."""
+    return replace(before, clusters=tuple(sorted({*before.clusters, now.cluster_uid} - {before.cluster_uid})))
 
 
 def accepted(before: Seen, now: Seen) -> Seen:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from random import Random
@@ -218,6 +218,12 @@ class SimCluster:
             directory.save(path, data)
         directory.hint()
 
+    def ask(self, name: str, call: Callable[[NodePorts], Coroutine[None, None, object]]) -> None:
+        """A request to the host's daemon. It ends with the session, as vcld's API does."""
+        requests = self.hosts[name].requests
+        requests.add(task := self.world.node(name).spawn(call))
+        task.add_done_callback(requests.discard)
+
     async def _program(self, ports: NodePorts) -> None:
         """One life of the daemon; a session that a fence has ended is followed by another."""
         host = self.hosts[ports.name]
@@ -231,7 +237,7 @@ class SimCluster:
     async def _run(self, ports: NodePorts, keeper: OrderKeeper) -> bool:
         """Whether to begin anew."""
         host = self.hosts[ports.name]
-        host.running, host.refused, host.clients = None, "", []
+        host.running, host.refused, host.clients, host.requests = None, "", [], set()
         host.directory = _opened_again(host.directory, host.node)
         identity = self._entry(ports, host)
         now = _run_of(ports, host)
@@ -256,14 +262,16 @@ class SimCluster:
             ports.log(f"does not start: {error.message}")
             return False
         host.last_run = after_arrival(host.last_run, now, begun.session)
-        if trusted.frozen and host.seen is not None:
+        if trusted.frozen:
             ports.log(f"frozen: {trusted.frozen}")
-            host.seen = replace(host.seen, doubted=True, session=begun.session)
+        host.seen = trusted.first or host.seen
         over = asyncio.Event()
         loops = host.running = self._assemble((ports, keeper), host, identity, begun, cache, trusted, over)
         supervisor = Supervisor(ports.clock, ports.ids)
         supervisor.start({**loops.loops(), **_beside(host, loops, trusted)})
         await self._until_stopped(loops, supervisor, over)
+        for request in host.requests:
+            request.cancel()
         return over.is_set()
 
     async def _begun(

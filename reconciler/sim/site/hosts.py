@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
@@ -59,6 +60,8 @@ class Host:
     files: SimFiles = field(default_factory=SimFiles)
     """Those that no other host sees; what all hosts share is mounted there."""
     running: Loops | None = None
+    requests: set[asyncio.Task[object]] = field(default_factory=set)
+    """What people have asked of that session, and wait for."""
     clients: list[str] = field(default_factory=list)
     """Those of Ceph that its daemon has made in this session."""
     refused: str = ""

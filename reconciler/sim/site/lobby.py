@@ -97,6 +97,7 @@ class WaitingRoom:
             PowerDownContext(
                 node=self.node,
                 cluster_uid=self.last.cluster_uid,
+                former=self.last.former,
                 clock=self.ports.clock,
                 keeper=self.keeper,
                 controllers={self.controller.name: self.controller},

@@ -224,6 +224,20 @@ def test_guests_of_a_lost_store_are_taken_over_by_the_one_that_is_made_anew(node
     assert incarnations(state) == runs
 
 
+def test_a_node_that_has_lost_its_store_shuts_its_guests_down_before_a_new_one_is_accepted(node):
+    node.start()
+    node.save("web")
+    node.until(lambda: node.phase("web") == "Running")
+    node.end()
+    for leftover in (node.root / "state").glob("store.db*"):
+        leftover.unlink()
+    node.start()
+    assert node.guests()
+    done = node.vcl("cluster", "shutdown", "--yes")
+    assert done.returncode == 0, done.stderr
+    node.until(lambda: not node.guests())
+
+
 def test_a_stopped_vm_stays_stopped_over_a_restart_of_the_daemon(node) -> None:
     node.start()
     node.save("web")

@@ -10,6 +10,7 @@ import pytest
 
 from reconciler.loops.guests.intents import Intents
 from reconciler.loops.manifests.apply import Manifests
+from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.loops.reports.cluster import view_of
 from reconciler.planning.guests.intents import Verb
 from reconciler.planning.status.merge import merged_object
@@ -22,7 +23,7 @@ from reconciler.resources.status import Phase, VmNodeStatus
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Faults, Guest, Life
 from reconciler.sim.people import by_hand
-from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete, ask_to_shut_down
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.store import Backup, MemoryCluster
@@ -134,6 +135,10 @@ class Lab:
             self.world.node(name).stop()
         self.world.run_for(3.0)
 
+    def found_anew(self):
+        self.world.storage.put_back(MemoryCluster().backup())
+        self.cluster.found()
+
     def accept(self, *names: str) -> None:
         """Start their daemons with `--accept-store`."""
         for name in names:
@@ -174,6 +179,78 @@ def test_guests_of_a_host_are_taken_over_by_the_new_store_of_a_cluster(world: Wo
     world.run_for(60.0)
     assert lab.runs(*names) == runs
     assert all(map(lab.recorded, names))
+
+
+@pytest.mark.parametrize("then", ["the old one is found", "another new one"])
+def test_a_guest_is_known_after_a_new_store_that_has_lasted_only_until_it_was_taken_over(world, then):
+    lab = Lab(world, *NODES)
+    _, backup = lab.moved_since_backup("files")
+    runs = lab.runs("web")
+    lab.stop_all()
+    lab.found_anew()
+    lab.accept(*NODES)
+    lab.until_recorded("web")
+    for node in world.nodes:
+        node.kill()
+    world.run_for(3.0)
+    if then == "another new one":
+        lab.found_anew()
+    else:
+        world.storage.put_back(backup)
+    lab.accept(*NODES)
+    world.run_for(30.0)
+    assert (lab.recorded("web"), lab.runs("web")) == (True, runs)
+
+
+class TestAGuestOfALostStoreThatNoManifestIsAbout:
+    @pytest.fixture
+    def lab(self, world):
+        lab = Lab(world, "r1")
+        lab.save("web", vm("web", "files"))
+        lab.until_recorded("web")
+        lab.stop_all()
+        lab.cluster.save("r1", "web.yaml", None)
+        lab.found_anew()
+        lab.accept("r1")
+        world.run_for(10.0)
+        assert lab.copies("web")
+        return lab
+
+    def test_keeps_its_host_from_saying_that_it_is_empty(self, lab):
+        agent = lab.cluster.loops("r1").agent
+        assert (lab.world.call("r1", lambda _: agent.empty()), agent.left) == (False, ("web",))
+
+    def test_is_shut_down_with_the_cluster(self, lab):
+        ask_to_shut_down(lab.cluster, "r1", ShutdownRequest(deadline=60.0))
+        lab.world.run_until(lambda: not lab.copies("web"), 30.0, "it has powered off")
+
+    def test_is_shut_down_by_a_daemon_without_a_store_too(self, lab):
+        host, node = lab.cluster.hosts["r1"], lab.world.node("r1")
+        host.suffer(Faults(unavailable=("shutdown",)))
+        ask_to_shut_down(lab.cluster, "r1", ShutdownRequest(deadline=60.0))
+        lab.world.run_for(1.0)
+        node.kill()
+        assert lab.copies("web")
+        lab.world.storage.cut()
+        host.suffer(Faults())
+        node.start()
+        lab.world.run_until(lambda: not lab.copies("web"), 30.0, "it has powered off")
+
+
+def test_a_new_store_that_is_away_just_after_its_acceptance_is_remembered_as_soon_as_it_is_back(world):
+    lab = Lab(world, "r1")
+    lab.stop_all()
+    lab.found_anew()
+    lab.accept("r1")
+    world.run_for(0.5)
+    world.storage.cut()
+    world.run_for(5.0)
+    world.storage.heal()
+    world.run_for(5.0)
+    world.node("r1").kill()
+    world.node("r1").start()
+    world.run_for(3.0)
+    assert lab.cluster.loops("r1").frozen() == ""
 
 
 @pytest.mark.parametrize("where", ["files", "ceph"])
