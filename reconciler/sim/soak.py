@@ -66,6 +66,7 @@ KINDS = {
     "machines": "hosts are replaced, and called otherwise",
     "disks": "disks and pools are renamed, cloned and purged",
     "stores": "older stores are put back",
+    "losses": "as --stores, and some are empty: the cluster is founded anew",
     "snapshots": "snapshots are taken, and VMs go back to them",
     "clones": "new VMs are made of snapshots, and run only when somebody starts them",
     "restores": "VMs are backed up and restored, and the target fails",
@@ -103,6 +104,7 @@ class Plan:
     machines: bool = False
     disks: bool = False
     stores: bool = False
+    losses: bool = False
     snapshots: bool = False
     clones: bool = False
     restores: bool = False
@@ -192,7 +194,7 @@ class _Run:
         self._technicians = Technicians(self._cluster, plan.seed)
         self._caretakers = Caretakers(self._cluster, plan.seed)
         self._operators = Operators(self._cluster, plan.seed)
-        self._storekeepers = Storekeepers(self._cluster, self._invariants, plan.seed)
+        self._storekeepers = Storekeepers(self._cluster, self._invariants, plan.seed, loses=plan.losses)
         self._pool = POOL_NAME if plan.disks else ""
         self._stewards = Stewards(self._cluster, plan.seed, self._pool)
         self._first_runs: dict[str, tuple[str, str]] = {}
@@ -225,7 +227,7 @@ class _Run:
             Backups(self._cluster, self._invariants.files, plan.seed).begin(agenda, plan.pace)
         if plan.machines:
             self._technicians.begin(agenda, plan.pace)
-        elif plan.disks:
+        elif plan.disks or plan.losses:
             self._technicians.boot_when_told()
         if plan.snapshots:
             Keepers(self._cluster, plan.seed).begin(agenda, plan.pace)
@@ -237,7 +239,7 @@ class _Run:
             self._operators.begin(agenda, plan.pace)
         if plan.rules:
             self._stewards.begin(agenda, plan.pace)
-        if plan.stores:
+        if plan.stores or plan.losses:
             self._storekeepers.begin(agenda, plan.pace)
         if plan.guests:
             Moods(self._cluster, plan.seed).begin(agenda, plan.pace)

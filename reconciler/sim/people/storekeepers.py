@@ -15,7 +15,7 @@ from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.invariants import Invariants
 from reconciler.sim.site.cluster import SimCluster
-from reconciler.sim.store import Backup
+from reconciler.sim.store import Backup, MemoryCluster
 from reconciler.sim.world import Agenda
 from reconciler.sim.world.links.storage import LATE_WITHIN
 
@@ -23,9 +23,13 @@ LOOK = 3.0
 
 
 class Storekeepers:
-    """They take a backup of the store now and then, and put the last one back."""
+    """They take a backup of the store now and then, and put the last one back. `loses`: half of their backups
+    are good for nothing, and they found the cluster anew."""
 
-    def __init__(self, cluster: SimCluster, invariants: Invariants, seed: int) -> None:
+    def __init__(
+        self, cluster: SimCluster, invariants: Invariants, seed: int, *, loses: bool = False
+    ) -> None:
+        self._loses = loses
         self._cluster = cluster
         self._invariants = invariants
         self._random = Random(f"{seed}/storekeepers")
@@ -40,6 +44,8 @@ class Storekeepers:
     def _take(self) -> None:
         self._cluster.world.say("the store is backed up")
         self._taken = self._cluster.world.storage.cluster.backup()
+        if self._loses and self._random.random() < 0.5:
+            self._taken = MemoryCluster().backup()
 
     def _begin(self) -> None:
         if self._taken is not None and not self._at_work:
@@ -64,6 +70,8 @@ class Storekeepers:
         world.say(f"a store of revision {self._taken.revision} is put back")
         world.storage.put_back(self._taken)
         self._invariants.begin_anew()
+        if not self._taken.items:
+            self._cluster.found()
         self._at_work = False
         for name, host in self._cluster.hosts.items():
             host.accepts = True

@@ -134,7 +134,7 @@ class Technicians:
                     return
             told()
 
-        world.node(on).spawn(run)
+        self._cluster.ask(on, run)
 
     def _replace(self, host: str) -> None:
         self.replaced += 1
@@ -163,14 +163,21 @@ class Technicians:
         self._forget_wrong_names(others)
 
     def boot_when_told(self) -> None:
-        """From now on: vcl may ask for that where no machine breaks, too, of a host with VMs on files."""
+        """From now on: vcl may ask for that where no machine breaks, too."""
         self._cluster.world.schedule.call_later(5 * PAUSE, self.boot_when_told)
         for host in sorted(self._cluster.hosts):
             value, machine = stored(self._cluster, keys.fence(host)), self._cluster.world.node(host)
             asked = value is not None and f"reboot {host}" in str(load(FenceRecord, value).missing)
+            asked |= self._fenced_in_a_lost_store(host)
             if machine.on and (asked or self._shut_out_as_nobody(host)):
                 machine.power_off()
                 machine.power_on()
+
+    def _fenced_in_a_lost_store(self, host: str) -> bool:
+        """Whether it is shut out, and has had no session in this store."""
+        value = stored(self._cluster, keys.session(host))
+        unknown = value is None or not load(Session, value).boot_id
+        return unknown and self._barred(host) and self._cluster.world.storage.times_put_back > 0
 
     def _shut_out_as_nobody(self, host: str) -> bool:
         """Whether it has its name back, and ran in this boot under one that is no member."""

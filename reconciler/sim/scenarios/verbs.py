@@ -79,7 +79,7 @@ def apply(cluster: SimCluster, node: str, path: str, data: bytes, done: Callable
             return
         done("; ".join(result.error for result in report.results if result.error))
 
-    cluster.world.node(node).spawn(call)
+    cluster.ask(node, call)
 
 
 def ask_of_node(cluster: SimCluster, on: str, verb: NodeVerb, node: str, *, bring_back: bool = False) -> None:
@@ -109,7 +109,7 @@ def _call(cluster: SimCluster, on: str, words: str, call: Callable[[], Awaitable
         else:
             world.say(f"{words} on {on}")
 
-    world.node(on).spawn(run)
+    cluster.ask(on, run)
 
 
 def ask_to_migrate(cluster: SimCluster, on: str, vm: str, to: str = "", *, cancel: bool = False) -> None:

@@ -133,6 +133,11 @@ def test_vms_run_in_the_end_whoever_else_has_opened_their_images():
     assert soak(plan, parse).writes > 0
 
 
+def test_a_store_that_is_lost_again_and_again_starts_no_vm_twice():
+    plan = Plan(seed=8500105, seconds=60.0, density=0.05, pace=0.7, fencing=True, disks=True, losses=True)
+    assert soak(plan, parse).put_back > 1
+
+
 def test_rules_for_placement_change_among_faults() -> None:
     plan = Plan(seed=1, seconds=60.0, density=0.1, pace=1.0, fencing=True, drains=True, rules=True)
     assert soak(plan, parse).writes > 0
