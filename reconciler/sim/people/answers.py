@@ -130,6 +130,14 @@ class Answers:
             if asked := CUT_OFF.search(message):
                 self.give(asked[1])
 
+    def unlock_what_is_taken_over(self) -> None:
+        """Of whatever VM: a guest that stands still does not take the lock from a program that has died."""
+        site = self._cluster.site
+        asked = " ".join(message for message in self._all_said() if "`rbd lock rm` removes" in message)
+        for name, image in site.images.images.items() if site is not None and asked else ():
+            if image.lock and image.lock not in image.watchers and f"{image.lock}," in asked:
+                by_hand.remove_lock(self._cluster, name, image.lock.rpartition("/")[2])
+
     def end_what_keeps_a_host_out(self) -> None:
         """As `vcl get nodes` asks, and only a guest with another node's mark, or of which its node has read
         no record: any other the node has to end."""

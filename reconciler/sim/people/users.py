@@ -173,6 +173,7 @@ class Users:
         self._answers.end_namesakes()
         self._answers.end_arrivals()
         self._answers.end_what_is_cut_off()
+        self._answers.unlock_what_is_taken_over()
         self._answers.end_what_keeps_a_host_out()
         self._answers.see_to_deletions()
         for vm in VMS:

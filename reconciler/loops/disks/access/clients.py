@@ -92,7 +92,8 @@ class NetworkClients:
             if len(clients) > 1 or strange:
                 raise ImageInUse(
                     self._story(identity, held.holders),
-                    cure="end whoever is not this domain's QEMU, then adopt again",
+                    cure="end whoever is not this domain's QEMU (of one that is surely dead, `rbd lock rm` "
+                    "removes the lock), then adopt again",
                 )
             found.update(clients)
         return tuple(sorted(found))
