@@ -95,10 +95,11 @@ class Answers:
             if (meta := load(SpecRecord, item.value).metadata).deletion_timestamp:
                 self.give(meta.name)
 
-    def end_earlier(self) -> None:
-        """Of whatever VM, also of one that is not theirs: its wait can keep a node from being deleted."""
+    def end_earlier(self, *said: str) -> None:
+        """Of whatever VM, also of one that is not theirs: its wait can keep a node from being deleted.
+        `said`: only as these messages ask."""
         cluster = self._cluster
-        for message in self._all_said():
+        for message in said or self._all_said():
             if asked := EARLIER.search(message) or IN_ITS_PLACE.search(message):
                 host = cluster.host_of(asked["node"])
                 for guest in cluster.guests(host):

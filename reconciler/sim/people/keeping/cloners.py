@@ -47,6 +47,7 @@ class Cloners:
         for vm in COPIES:
             self._answers.give(vm)
             said = self._message(vm)
+            self._answers.end_earlier(said)  # the node of one that is stopped does not say it
             if stored(cluster, keys.spec(Kind.VIRTUAL_MACHINE, vm)) is None:
                 if cluster.world.storage.times_put_back:  # else vcl has to end it
                     by_hand.destroy(cluster, vm)
