@@ -358,7 +358,7 @@ def _power(ports: NodePorts, begun: Begun, views: Views, writer: Writer, events:
         NodePowerContext(
             node=ports.entry.host.node,
             cluster_uid=begun.cluster.uid,
-            former=ports.past.former,
+            former=ports.past.clusters,
             clock=ports.clock,
             ids=ports.ids,
             keeper=ports.keeper,

@@ -36,7 +36,8 @@ class Remembering:
     ) -> None:
         self._node = node
         self._frozen, self._seen = trust.frozen, trust.seen
-        self._last = replace(last, former=trust.past.former)
+        self._last = replace(last, former=trust.past.clusters)
+        self._forgot = trust.past.forgot
         self._keep_seen = keep_seen
         self._keep_run = keep_run
         self._saved: Seen | None = None
@@ -74,7 +75,10 @@ class Remembering:
             now = await seen_of(node.ports.store, node.begun, node.views)
         except StoreError:
             return  # what was seen before it was away is on disk; what comes after is looked at again
-        seen = most(self._seen, replace(now, vms=known_vms(node.views))) if now is not None else None
-        if seen is not None and seen != self._saved:
+        if now is None:
+            return
+        self._forgot = self._forgot and not node.inventories.all_marked
+        seen = replace(most(self._seen, replace(now, vms=known_vms(node.views))), forgot=self._forgot)
+        if seen != self._saved:
             await asyncio.to_thread(self._keep_seen, seen)  # no heartbeat waits for a busy disk
             self._seen = self._saved = seen

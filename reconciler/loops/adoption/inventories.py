@@ -51,6 +51,13 @@ class Inventories:
         """Why nothing may be done yet: the round that this node asks for is not in the store."""
         return f"the store is accepted: {self._doubt}" if self._doubt else ""
 
+    @property
+    def all_marked(self) -> bool:
+        """Whether this daemon has looked, and no guest without a record has an earlier cluster's mark."""
+        context, said = self._context, self._said()
+        looked = said.session == context.session and said.revision > 0
+        return looked and all(stray.cluster_uid == context.cluster_uid for stray in said.strays)
+
     async def run(self) -> None:
         """Look when something may have changed, and now and then."""
         unsubscribe = self._context.views.cache.subscribe(self._note)

@@ -26,13 +26,17 @@ async def trust(store: Store, known: Seen | None, begun: Begun, *, accept: bool 
     one, whatever it shows, and all nodes are asked what runs on them. Raises StoreError."""
     then = await store.txn_at(known.revision) if known is not None else None
     why = doubt(known, begun.seen, then)
-    clusters = frozenset((known.cluster_uid, *known.clusters)) if known is not None else None
+    past = (
+        StorePast(clusters=(known.cluster_uid, *known.clusters), forgot=known.forgot)
+        if known
+        else StorePast()
+    )
     if accept:
         seen = accepted(known, begun.seen) if known is not None and why else known
         vms = known.vms if known is not None else ()
-        past = StorePast(clusters=clusters, doubt=why or "a person asked for it", vms=vms)
+        past = replace(past, doubt=why or "a person asked for it", vms=vms)
         return Trust(seen=seen, past=past, first=joining(known, begun.seen) if known and why else None)
-    past = StorePast(clusters=clusters, known=known is not None and not why)
+    past = replace(past, known=known is not None and not why)
     # Until it is accepted or proves to be the right one: its numbers grow from here on.
     doubted = replace(known, doubted=True, session=begun.session) if known and why else None
     return Trust(seen=known, past=past, frozen=f"{why}: {ACCEPT}" if why else "", first=doubted)

@@ -28,6 +28,7 @@ class Seen:
     `doubted`: the store that came after this was found to be another one, and nobody has accepted it.
     `clusters`: those to which the node belonged before this one, or which it has begun to join.
     `vms`: the names of those that the cluster had: they may run, whatever an older store and the files say.
+    `forgot`: the node began without a memory, and may still have guests of a cluster that it does not know.
     """
 
     cluster_uid: str
@@ -37,33 +38,29 @@ class Seen:
     session: int = 0
     doubted: bool = False
     clusters: tuple[str, ...] = ()
+    forgot: bool = False
     vms: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StorePast:
-    """What this node remembers of its store, for its loops. `clusters`: to which it belonged before; None: it
-    remembers nothing at all, and a domain that names the node is its own. `doubt`: why the store was not the
+    """What this node remembers of its store, for its loops. `clusters`: to which it has belonged; `forgot`:
+    these may not be all, and a domain that names the node is its own. `doubt`: why the store was not the
     expected one, when a person has accepted it; `known`: it is the one that this node knew. `vms`: as in
     Seen."""
 
-    clusters: frozenset[str] | None = None
+    clusters: tuple[str, ...] = ()
+    forgot: bool = True
     doubt: str = ""
     known: bool = False
     vms: tuple[str, ...] = ()
-
-    @property
-    def former(self) -> tuple[str, ...]:
-        """The clusters that it remembers, in order."""
-        return tuple(sorted(self.clusters or ()))
 
     def owns(self, domain: Observed, node: str, cluster_uid: str) -> bool:
         """Whether vcl made the domain for this node's cluster, or for one that the node belonged to."""
         if not domain.uid or domain.cluster_uid == cluster_uid:
             return bool(domain.uid)
-        if self.clusters is None:
-            return domain.node == node and bool(domain.cluster_uid)
-        return domain.cluster_uid in self.clusters
+        named = domain.node == node and bool(domain.cluster_uid)
+        return domain.cluster_uid in self.clusters or (self.forgot and named)
 
 
 def doubt(before: Seen | None, now: Seen, then: str | None = None) -> str:

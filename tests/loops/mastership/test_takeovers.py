@@ -202,6 +202,27 @@ def test_a_guest_is_known_after_a_new_store_that_has_lasted_only_until_it_was_ta
     assert (lab.recorded("web"), lab.runs("web")) == (True, runs)
 
 
+def test_a_node_that_has_lost_its_memory_with_the_store_knows_its_guest_also_after_a_restart(world):
+    lab = Lab(world, *NODES)
+    lab.moved_since_backup("files")
+    runs = lab.runs("web")
+    lab.stop_all()
+    for name, host in lab.cluster.hosts.items():
+        host.seen = host.last_run = None
+        lab.cluster.save(name, "web.yaml", None)
+        lab.cluster.save(name, "node.yaml", None)
+    lab.found_anew()
+    for _ in range(2):
+        lab.stop_all()
+        for node in world.nodes:
+            node.start()
+        world.run_for(20.0)
+    lab.save("web", vm("web", "files"))
+    lab.until_recorded("web")
+    assert lab.runs("web") == runs
+    world.run_until(lambda: not any(host.seen.forgot for host in lab.cluster.hosts.values()), 40.0)
+
+
 class TestAGuestOfALostStoreThatNoManifestIsAbout:
     @pytest.fixture
     def lab(self, world):
