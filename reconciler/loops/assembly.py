@@ -318,6 +318,7 @@ def _isolation(
             event=context.event,
             unsay_empty=rejoin.unsay_empty,
             look_again=agent.look_again,
+            owns=context.owns,
             shut_out=ports.shut_out,
             goes_alone=power.down.goes_alone,
         )

@@ -230,7 +230,7 @@ class Inventories:
             images=seen.writable if seen is not None else (),
             since=before.since if before is not None else self._context.clock.wall(),
             runs=domain.phase is DomainPhase.RUNNING,
-            paused=domain.pause_reason in (PauseReason.USER, PauseReason.IO_ERROR),
+            paused=domain.pause_reason in (PauseReason.USER, PauseReason.IO_ERROR, PauseReason.ISOLATED),
         )
 
     async def _left(

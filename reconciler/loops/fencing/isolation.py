@@ -2,8 +2,9 @@
 store that does not answer.
 
 Invariants: while the hold has a reason the agent changes nothing; guests are resumed by the agent only, after
-it has read their claims afresh; only domains of this cluster and node are paused, and only those are ended
-whose claim, as last read, names this node as the owner or as a host of a live migration (SAFETY rule 9).
+it has read their claims afresh. Each guest that this node could take over is paused: after a fence it may be
+started elsewhere. Only those are ended that have this cluster's and this node's marks, and whose claim, as
+last read, names this node as the owner or as a host of a live migration (SAFETY rule 9).
 On the blocklist any claim of that VM will do: a fresh read cannot be had, and would end it whomever it named.
 Only `Rejoin` says that nothing is left, while `Hold.ending`, and unsaid before the agent may start anything.
 """
@@ -47,7 +48,8 @@ class Hold:
 class IsolationContext:
     """`unsay_empty()`: this node says no more that nothing is left on it. `look_again()`: the agent looks at
     every VM. `shut_out()`: the storage's blocklist, which was looked at, has this host. `goes_alone(vm)`: its
-    guest runs on, to power off, since the cluster is shut down and its disks are on this host only."""
+    guest runs on, to power off, since the cluster is shut down and its disks are on this host only.
+    `owns(domain)`: it is the cluster's, whichever node or lost store its mark names."""
 
     node: str
     cluster_uid: str
@@ -61,6 +63,7 @@ class IsolationContext:
     event: RecordEvent
     unsay_empty: Callable[[], None]
     look_again: Callable[[], None]
+    owns: Callable[[Observed], bool]
     shut_out: Callable[[], bool] = lambda: False
     goes_alone: Callable[[str], bool] = lambda vm: False
 
@@ -181,12 +184,8 @@ class Isolation:
             except VclError as error:
                 self._failed(f"controller {name}", error)
                 continue
-            mine = [domain for domain in domains if self._owned(domain)]
+            mine = [domain for domain in domains if self._context.owns(domain)]
             await asyncio.gather(*(self._try(act, controller.lifecycle, domain) for domain in mine))
-
-    def _owned(self, domain: Observed) -> bool:
-        context = self._context
-        return domain.cluster_uid == context.cluster_uid and domain.node == context.node
 
     async def _try(
         self,
@@ -213,13 +212,18 @@ class Isolation:
         self._event(domain, "Isolated", f"paused: {self._context.hold.reason}")
 
     async def _destroy(self, lifecycle: ResourceController, domain: Observed) -> None:
-        claim = self._context.views.claim(domain.name)
-        if claim is None or claim.uid != domain.uid:
-            return
-        if not _holds(claim, self._context.node) and not self._context.shut_out():
+        if not self._may_end(domain):
+            await self._pause(lifecycle, domain)
             return
         await lifecycle.destroy(domain.name, uid=domain.uid, timeout=CALL_SECONDS)
         self._event(domain, "Destroyed", self._context.hold.reason)
+
+    def _may_end(self, domain: Observed) -> bool:
+        context, claim = self._context, self._context.views.claim(domain.name)
+        marked = (domain.cluster_uid, domain.node) == (context.cluster_uid, context.node)
+        if not marked or claim is None or claim.uid != domain.uid:
+            return False
+        return _holds(claim, context.node) or context.shut_out()
 
     def _event(self, domain: Observed, reason: str, message: str) -> None:
         log.warning("vm %s: %s: %s", domain.name, reason, message)

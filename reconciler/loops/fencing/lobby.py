@@ -2,8 +2,9 @@
 and makes sure that nothing of the cluster is left here. Then waiting_heart.py says so, and it is let in.
 
 Invariants (SAFETY rules 7, 9, 15): a guest is ended only while the whole host is on the blocklist for years,
-which nothing but a fence does, and only one with this cluster's and this node's marks; `empty` is said only
-when every controller has answered that it has none, and no process of QEMU is on this host.
+which nothing but a fence does, and only one with this cluster's and this node's marks; one that came by hand
+or has a lost store's mark is paused. `empty` is said only when every controller has answered that it has
+none, and no process of QEMU is on this host.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from functools import partial
 
 from reconciler.loops.host.supervisor import Life
 from reconciler.planning.fencing.homecoming import LastRun, kept_out_by
-from reconciler.ports.controller import Controller
+from reconciler.ports.controller import Controller, Isolator, ResourceController
+from reconciler.resources.domains import DomainPhase, Observed
 from reconciler.resources.errors import ControllerUnavailable, FenceFailed, VclError
 
 log = logging.getLogger(__name__)
@@ -70,23 +72,29 @@ class Lobby:
         context, found, staying = self._context, False, []
         for controller in context.controllers.values():
             for domain in await controller.lifecycle.inventory(timeout=WITHIN):
-                if domain.cluster_uid != context.last.cluster_uid or not domain.uid:
-                    continue
-                found = True
-                if domain.node != context.node:  # it came by hand, and was not taken over
-                    staying.append(domain.name)
-                    continue
-                log.warning("this host was fenced: ending %s", domain.name)
-                try:
-                    await controller.lifecycle.destroy(domain.name, uid=domain.uid, timeout=WITHIN)
-                except VclError as error:
-                    log.warning("lobby: %s: %s", domain.name, error)
-                    staying.append(domain.name)
+                if domain.uid and domain.cluster_uid in (context.last.cluster_uid, *context.last.former):
+                    found = True
+                    if not await self._is_ended(controller.lifecycle, domain):
+                        staying.append(domain.name)
         if not found and context.guests() is not False:
             self._tell("a process of QEMU is left on it, or that cannot be told: `pgrep -a qemu`")
             return False
         self._tell(kept_out_by(context.node, staying) if staying else "")
         return not found
+
+    async def _is_ended(self, lifecycle: ResourceController, domain: Observed) -> bool:
+        context = self._context
+        try:
+            if (domain.cluster_uid, domain.node) == (context.last.cluster_uid, context.node):
+                log.warning("this host was fenced: ending %s", domain.name)
+                await lifecycle.destroy(domain.name, uid=domain.uid, timeout=WITHIN)
+                return True
+            if domain.phase is DomainPhase.RUNNING and isinstance(lifecycle, Isolator):
+                log.warning("this host was fenced: pausing %s", domain.name)
+                await lifecycle.isolate(domain.name, timeout=WITHIN)
+        except VclError as error:
+            log.warning("lobby: %s: %s", domain.name, error)
+        return False
 
     def _tell(self, obstacle: str) -> None:
         if obstacle and obstacle != self.obstacle:

@@ -47,7 +47,7 @@ from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.placement.desired import Wish, desired, purges
 from reconciler.ports.controller import Controller
 from reconciler.resources import keys
-from reconciler.resources.domains import Gone, Observed
+from reconciler.resources.domains import Gone, Observed, PauseReason
 from reconciler.resources.errors import (
     ConflictError,
     ControllerUnavailable,
@@ -234,7 +234,8 @@ class Agent:
             for d in sorted(everything, key=lambda d: d.name)
             if d.cluster_uid != ours
         )
-        for vm in sorted({*self._known(), *(d.name for d in everything if d.cluster_uid == ours)}):
+        held = (d.name for d in everything if d.pause_reason is PauseReason.ISOLATED and self._is_ours(d))
+        for vm in sorted({*self._known(), *held, *(d.name for d in everything if d.cluster_uid == ours)}):
             if self._looked.get(vm) != self._fingerprint(vm) or self._guest_is_due(vm):
                 self._queue.add(vm)
 
@@ -443,7 +444,15 @@ class Agent:
         if controller is None:
             await self._without_controller(view, state, vm, host)
             return None
-        return Job(name=name, view=view, state=state, record=record, vm=vm, controller=controller.lifecycle)
+        return Job(
+            name=name,
+            view=view,
+            state=state,
+            record=record,
+            vm=vm,
+            controller=controller.lifecycle,
+            controller_name=host or "",
+        )
 
     def _reported_by(self, name: str) -> str:
         status = self._context.views.record(keys.node_status(Kind.VIRTUAL_MACHINE, name), VmNodeStatus)

@@ -152,7 +152,11 @@ def _stray(view: VmView, domain: Observed) -> Decision:
         return wait(None, f"it runs on {view.here.node} as well, and the record names node {claim.node}")
     if view.elsewhere:
         return wait(Phase.UNKNOWN if view.bound_here else None, view.elsewhere, view.now + LOOK_AGAIN)
-    if view.bound_here and domain.uid == view.wanted.uid and not view.here.fenced:
+    adoptable = view.bound_here and domain.uid == view.wanted.uid
+    stays_stray = not adoptable or view.memory.failed is Step.ADOPT
+    if domain.pause_reason is PauseReason.ISOLATED and stays_stray and not view.here.fenced:
+        return Decision(step=Step.RESUME, phase=None, message="contact is back")
+    if adoptable and not view.here.fenced:
         if view.now < view.memory.retry_at:
             return wait(None, "", view.memory.retry_at)
         if view.memory.failed is Step.ADOPT:

@@ -128,13 +128,17 @@ class Actions:
         if job.state.memory.stilled:
             job.state.memory = replace(job.state.memory, stilled=False)
         elif ours:
-            self._event(job, "Resumed", "contact is back and the claim still stands: the guest goes on")
-            self._clocks.set(job.name, job.view.claim.controller if job.view.claim is not None else "")
+            why = "the claim still stands" if self._is_claimed(job) else "no node has claimed it"
+            self._event(job, "Resumed", f"contact is back and {why}: the guest goes on")
+            self._clocks.set(job.name, job.controller_name)
+
+    def _is_claimed(self, job: Job) -> bool:
+        return job.view.claim is not None and job.view.claim.node == self._context.node
 
     async def _honour_resume(self, job: Job, domain: Observed) -> bool:
         """Write down that vcl's own pause is over, and the word to end any; whether there was one of them."""
         claim, intent = job.view.claim, job.view.wanted.intent
-        if claim is None or intent.paused or never_ran(domain):
+        if claim is None or not self._is_claimed(job) or intent.paused or never_ran(domain):
             return False
         after = replace(claim, paused=False, resume=intent.resume)
         if after == claim:

@@ -28,6 +28,7 @@ class Job:
     record: SpecRecord | None
     vm: VirtualMachineSpec | None
     controller: ResourceController
+    controller_name: str
 
 
 async def commit_claim(
