@@ -13,6 +13,7 @@
 * At most one guest writes to a file, and none to one in the trash, or on which others are built.
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
+* A copy that a fence excuses does not go on running while its daemon can pause it (zombie_audit.py).
 * In a random run, no guest is ended or moved for nothing.
 * No loop fails or logs an error, also not for one round or one VM, and none repeats itself without a pause.
 """
@@ -37,6 +38,7 @@ from reconciler.sim.scenarios.expect import remembered
 from reconciler.sim.scenarios.purge_audit import PurgeAudit
 from reconciler.sim.scenarios.rest_audit import RestAudit
 from reconciler.sim.scenarios.writer_audit import WriterAudit, file_trouble
+from reconciler.sim.scenarios.zombie_audit import ZombieAudit
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import SimulationError
 
@@ -66,6 +68,7 @@ class Invariants:
         self.disks = DiskAudit(self._read)
         self.purges = PurgeAudit(self._read)
         self.rest = RestAudit(cluster, self._read) if rest else None
+        self.zombies = ZombieAudit(cluster)
         self._broken: list[str] = []
         self._holders: dict[int, str] = {}
         self._epoch = 0
@@ -91,7 +94,9 @@ class Invariants:
         self._let_in_empty(fenced)
         self._no_loop_failed()
         self.files.look()
+        self.zombies.look()
         broken = [*self._broken, *self.files.broken, *self.disks.broken, *self.purges.broken]
+        broken += self.zombies.broken
         if self.rest is not None:
             broken += self.rest.broken
         if self.writers is not None:
@@ -143,6 +148,7 @@ class Invariants:
         given = (hosts, fenced, len(self._zombies))
         if given != self._given:
             self._given, self._runs = given, list(self._running(hosts, fenced))
+            self.zombies.note(hosts, self._runs)
             if self.rest is not None:
                 self.rest.look(hosts)
             first: dict[str, str] = {}

@@ -8,6 +8,7 @@ from reconciler.loops.mastership.mastership import absence
 from reconciler.loops.store.views import Views
 from reconciler.planning.placement.desired import runs
 from reconciler.resources import keys
+from reconciler.resources.domains import PauseReason
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationRecord
 from reconciler.resources.rebalancing import RebalancePhase, RebalanceRecord
@@ -29,6 +30,8 @@ def leftovers(cluster: SimCluster, views: Views) -> Iterator[str]:
         for guest in cluster.guests(name):
             if guest.life is Life.ALIVE and guest.frozen:
                 yield f"the file systems of {guest.name} on {name} stand still"
+            if guest.life is Life.ALIVE and guest.pause is PauseReason.ISOLATED:
+                yield f"vm {guest.name} on {name} is still held by vcl's own pause"
             record, claim = views.spec_record(Kind.VIRTUAL_MACHINE, guest.name), views.claim(guest.name)
             if guest.life is Life.ALIVE and record is not None and (claim is None or claim.node != host.node):
                 yield f"vm {guest.name} is on {name}, which has not taken it over"

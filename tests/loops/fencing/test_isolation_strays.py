@@ -2,8 +2,10 @@
 
 import pytest
 
+from reconciler.planning.guests.intents import Verb
 from reconciler.resources.domains import PauseReason
 from reconciler.sim.people import by_hand
+from reconciler.sim.scenarios.verbs import ask_of_vm
 from reconciler.sim.world import World
 from tests.loops.mastership.test_takeovers import MAINTENANCE, NODES, Lab, vm
 
@@ -49,12 +51,16 @@ def cordon(lab, value):
     lab.save("nodes", "---\n".join(CORDON.format(name, value) for name in ("r1", "r2")))
 
 
-def test_it_goes_on_when_contact_is_back(forgotten):
+@pytest.mark.parametrize("daemon", ["the same", "a new one"])
+def test_it_goes_on_when_contact_is_back(forgotten, daemon):
     lab, runs = forgotten, forgotten.runs("web")
     lab.world.storage.cut()
     lab.world.network.isolate("r3")
     lab.world.run_for(5.0)
     assert pauses(lab) == {"r3": PauseReason.ISOLATED}
+    if daemon == "a new one":
+        lab.world.node("r3").kill()
+        lab.world.node("r3").start()
     lab.world.faults.heal()
     lab.world.run_for(20.0)
     assert (pauses(lab), lab.runs("web")) == ({"r3": PauseReason.NONE}, runs)
@@ -73,6 +79,17 @@ def test_it_stands_still_beside_the_vm_that_is_started_after_the_fence(forgotten
     lab.world.faults.heal()
     lab.world.run_for(60.0)
     assert pauses(lab)["r3"] is PauseReason.ISOLATED
+
+
+def test_it_starts_elsewhere_when_a_host_that_has_nothing_else_dies(forgotten):
+    lab = forgotten
+    ask_of_vm(lab.cluster, "r1", Verb.STOP, "db")
+    lab.world.run_for(10.0)
+    lab.world.node("r3").power_off()
+    lab.world.run_for(30.0)
+    cordon(lab, "false")
+    lab.save("web", vm("web", "ceph"))
+    lab.until_recorded("web")
 
 
 def test_a_daemon_that_starts_on_the_fenced_host_does_not_let_it_run_on(forgotten):
