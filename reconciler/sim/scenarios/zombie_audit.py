@@ -1,5 +1,6 @@
 """Whether a guest that storage has shut out goes on running beside another copy, though its daemon could
-pause it: that has a session and is not frozen, and its hypervisor is well."""
+pause it: that has a session and is not frozen, its hypervisor is well, and it can know of the fence. One that
+hears other nodes and cannot read the blocklist waits for `storageGrace`."""
 
 from __future__ import annotations
 
@@ -43,5 +44,11 @@ class ZombieAudit:
                 self.broken.append(f"vm {vm} runs on {host} beside another copy, and its daemon lets it")
 
     def _can_act(self, name: str) -> bool:
-        node, host = self._cluster.world.node(name), self._cluster.hosts[name]
-        return node.running and not node.paused and host.running is not None and host.faults == Faults()
+        cluster = self._cluster
+        node, host = cluster.world.node(name), cluster.hosts[name]
+        awake = node.running and not node.paused and host.running is not None
+        alone = all(
+            cluster.world.network.direction(other, name).cut for other in cluster.hosts if other != name
+        )
+        knows = alone or (cluster.site is not None and cluster.site.shuts_out(name))
+        return awake and knows and host.faults == Faults()
