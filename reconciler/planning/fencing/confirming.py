@@ -93,10 +93,14 @@ def _without_fencing(
     person's word is what begins the fencing."""
     node, owner = word.node, witness.owner
     if word.incident or session is None or owner is None or not owner.boot_id:
-        return (
-            f"no fencing of node '{node}' is under way, so there is nothing to confirm",
-            f"see 'vcl describe node {node}'; the master fences a node once it is silent on both channels",
-        )
+        cure = f"see 'vcl describe node {node}'; the master fences a node once it is silent on both channels"
+        if session is None:
+            cure = (
+                "vcld has not run there since this store was made, so no word about its machine can be "
+                f"checked. If it is surely off and VMs wait for it: `vcl delete node {node}`; it can join "
+                "again"
+            )
+        return f"no fencing of node '{node}' is under way, so there is nothing to confirm", cure
     accused = _Accused(node=node, machine=owner, session=session.session)
     return _alive(accused, session, witness, timers)
 

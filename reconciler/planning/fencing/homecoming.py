@@ -73,7 +73,8 @@ def way_in(last: LastRun | None, now: LastRun) -> str:
     return (
         f"see that what was node {now.node} before is off, then say so on another node: "
         f"`vcl node confirm-down {now.node}`. If that is refused because this host answers, switch this "
-        "host off, say it again, and switch it on"
+        "host off, say it again, and switch it on. If the store was made anew since, no node knows of the "
+        "fence: once that machine is off, `ceph osd blocklist rm ADDRESS:0/0` lets this host in"
     )
 
 

@@ -171,6 +171,8 @@ class Technicians:
             asked |= self._fenced_in_a_lost_store(host)
             if machine.on and (asked or self._shut_out_as_nobody(host)):
                 machine.power_off()
+                if self._fenced_in_a_lost_store(host) and self._cluster.hosts[host].last_run is None:
+                    self._unblock(host)  # a new machine does not let itself in
                 machine.power_on()
 
     def _fenced_in_a_lost_store(self, host: str) -> bool:
@@ -220,13 +222,17 @@ class Technicians:
     def _pass_for_the_old_one(self, host: str) -> None:
         cluster, machine = self._cluster, self._cluster.world.node(host)
         machine.power_off()
-        if cluster.site is not None and cluster.site.bars(host):
-            cluster.world.say(f"ceph osd blocklist rm {machine.address}:0/0")
-            cluster.site.blocklist.remove(f"{machine.address}:0/0")
+        self._unblock(host)
         if (value := stored(cluster, keys.session(host))) is not None:
             cluster.world.say(f"{host} gets the machine id of the one before")
             cluster.hosts[host].machine_id = load(Session, value).machine_id
         machine.power_on()
+
+    def _unblock(self, host: str) -> None:
+        cluster, entry = self._cluster, f"{self._cluster.world.node(host).address}:0/0"
+        if cluster.site is not None and cluster.site.bars(host):
+            cluster.world.say(f"ceph osd blocklist rm {entry}")
+            cluster.site.blocklist.remove(entry)
 
     def _barred(self, host: str) -> bool:
         return self._cluster.site is not None and self._cluster.site.bars(host)

@@ -16,6 +16,7 @@ from reconciler.planning.guests.intents import Verb
 from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.domains import ExitReason, PauseReason
+from reconciler.resources.errors import ConflictError
 from reconciler.resources.inventories import LEARNT, Inventory, Learning, Stray
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, ClaimPhase, Event, SpecRecord, dump, load
@@ -23,7 +24,8 @@ from reconciler.resources.status import Phase, VmNodeStatus
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Faults, Guest, Life
 from reconciler.sim.people import by_hand
-from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete, ask_to_shut_down
+from reconciler.sim.people.technicians import confirm_down
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete, ask_to_forget, ask_to_shut_down
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.store import Backup, MemoryCluster
@@ -413,6 +415,31 @@ def test_a_vm_that_no_shared_disk_shows_waits_for_a_host_that_an_older_store_was
     lab.accept(home)
     lab.until_recorded("web")
     assert lab.runs("web") == runs
+
+
+def test_vms_of_a_host_that_went_with_the_store_start_as_the_refused_word_advises_and_it_joins_again(world):
+    lab = Lab(world, *NODES)
+    lab.save("web", vm("web", "files"))
+    lab.until_recorded("web")
+    (home,) = lab.copies("web")
+    others = [name for name in NODES if name != home]
+    lab.stop_all()
+    world.node(home).power_off()
+    lab.found_anew()
+    lab.accept(*others)
+    world.run_for(60.0)
+    assert not lab.copies("web")
+    with pytest.raises(ConflictError, match=f"`vcl delete node {home}`"):
+        confirm_down(lab.cluster, others[0], home)
+    ask_to_forget(lab.cluster, others[0], home)
+    lab.until_recorded("web")
+    lab.cluster.hosts[home].accepts = True
+    world.node(home).power_on()
+
+    def standing():
+        return {it.name: it.standing for it in view_of(lab.cluster.loops(others[0])).nodes}
+
+    world.run_until(lambda: standing().get(home) == "Ready", 60.0, "it has joined")
 
 
 def test_a_vm_that_has_moved_since_is_not_started_where_an_old_store_has_it(world: World) -> None:
