@@ -756,13 +756,14 @@ def test_a_vm_that_waits_for_another_of_its_name_says_so_though_it_is_on_no_node
         assert (shown["status"]["phase"], shown["status"]["message"]) == ("Running", "")
 
 
-def test_people_are_told_again_when_a_paused_second_copy_is_let_go_on(world: World) -> None:
+@pytest.mark.parametrize("why", [PauseReason.USER, PauseReason.ISOLATED])
+def test_people_are_told_again_when_a_paused_second_copy_is_let_go_on(world, why):
     people = People(world)
     people.save("web", people_vm("web", ROOT))
     people.runs("web", "/files/web.root.raw")
     (guest,) = (guest for host in NODES for guest in people.cluster.guests(host))
     other = min(set(NODES) - {guest.node})
-    for pause in (PauseReason.USER, PauseReason.NONE):
+    for pause in (why, PauseReason.NONE):
         people.cluster.put(other, replace(guest, incarnation="copy", writable=(), pause=pause))
         world.run_for(60.0)
     events = [load(Event, item.value) for item in world.storage.cluster.list(keys.EVENTS).items]

@@ -157,6 +157,23 @@ def test_a_running_copy_without_any_record_is_adopted_or_left_alone_never_ended(
     assert decide(view(observed=domain(), desired=None, uid="")).step is Step.WAIT
 
 
+@pytest.mark.parametrize(
+    ("case", "step"),
+    [
+        ({}, Step.ADOPT),
+        ({"memory": Memory(failed=Step.ADOPT, retry_at=200.0)}, Step.RESUME),
+        ({"binding": None}, Step.RESUME),
+        ({"binding": None, "claim": replace(MINE, node="r2")}, Step.WAIT),
+        ({"binding": None, "elsewhere": "it runs on node r2"}, Step.WAIT),
+        ({"binding": None, "fenced": True}, Step.WAIT),
+        ({"binding": None, "held": "isolated"}, Step.WAIT),
+    ],
+)
+def test_an_isolated_guest_that_is_not_taken_over_goes_on_unless_another_node_may_have_it(case, step):
+    isolated = domain(DomainPhase.PAUSED, pause_reason=PauseReason.ISOLATED)
+    assert decide(view(observed=isolated, **case)).step is step
+
+
 def test_what_never_ran_and_has_no_record_is_ended_so_that_its_host_can_be_let_in() -> None:
     """An older store was put back after its claim; nothing is lost with it."""
     for record in (None, replace(MINE, uid="u0", node="r2")):
