@@ -35,6 +35,7 @@ IN_ITS_PLACE = re.compile(r"the domain on (?P<node>\S+) belongs to another VM of
 ARRIVED = re.compile(r"that has arrived: `virsh destroy (\S+)`")
 CUT_OFF = re.compile(r"has to start anew: `virsh destroy (\S+)`")
 HOLDER = re.compile(r"by VM (\S+) on \S+; stop the other one")
+WRITER = re.compile(r"`vcl stop (\S+)`, or give this VM an image of its own")
 LEFT_BY = re.compile(r"of an earlier run of VM ([^\s;]+)")
 LOCKED = re.compile(r"`rbd lock rm -- (\S+)/(\S+) .* client\.(\d+)`")
 PATIENT = 10.0
@@ -80,7 +81,7 @@ class Answers:
             return
         elif status.failures.reason == "ImageInUse" and self._shares_an_image(vm):
             self._save(vm, {})
-        elif holder := self._holds_up_its_purge(vm, status):
+        elif holder := self._forgotten_holder(vm, status):
             ask_of_vm(cluster, first, Verb.RESTART, holder)
         elif f"`vcl retry {vm}`" in status.message:
             ask_of_vm(cluster, first, Verb.RETRY, vm)
@@ -179,11 +180,12 @@ class Answers:
                 theirs |= {*images, *chosen.values()}
         return wanted(self._cluster, vm) and bool(mine & theirs)
 
-    def _holds_up_its_purge(self, vm: str, status: VmNodeStatus) -> str:
+    def _forgotten_holder(self, vm: str, status: VmNodeStatus) -> str:
         """The VM that runs on its image, if an older store can have forgotten that this is its disk: else
-        the purge has to spare it."""
-        cluster, held = self._cluster, HOLDER.search(status.failures.message)
-        if held is None or wanted(cluster, vm) or not cluster.world.storage.times_put_back:
+        a purge has to spare the image, and for a start vcl has to unplug it."""
+        cluster = self._cluster
+        held = (WRITER if wanted(cluster, vm) else HOLDER).search(status.failures.message)
+        if held is None or not cluster.world.storage.times_put_back:
             return ""
         return held[1] if running(cluster, held[1]) else ""
 
