@@ -145,6 +145,10 @@ class Observed:
     autostart: bool = False
     persistent: bool = False
 
+    def is_marked(self, cluster_uid: str, node: str) -> bool:
+        """Whether its mark names this very cluster and node (SAFETY rule 9)."""
+        return (self.cluster_uid, self.node) == (cluster_uid, node)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stranger:

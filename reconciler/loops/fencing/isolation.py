@@ -220,7 +220,7 @@ class Isolation:
 
     def _may_end(self, domain: Observed) -> bool:
         context, claim = self._context, self._context.views.claim(domain.name)
-        marked = (domain.cluster_uid, domain.node) == (context.cluster_uid, context.node)
+        marked = domain.is_marked(context.cluster_uid, context.node)
         if not marked or claim is None or claim.uid != domain.uid:
             return False
         return _holds(claim, context.node) or context.shut_out()

@@ -85,7 +85,7 @@ class Lobby:
     async def _is_ended(self, lifecycle: ResourceController, domain: Observed) -> bool:
         context = self._context
         try:
-            if (domain.cluster_uid, domain.node) == (context.last.cluster_uid, context.node):
+            if domain.is_marked(context.last.cluster_uid, context.node):
                 log.warning("this host was fenced: ending %s", domain.name)
                 await lifecycle.destroy(domain.name, uid=domain.uid, timeout=WITHIN)
                 return True

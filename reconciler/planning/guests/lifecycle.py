@@ -45,7 +45,7 @@ STOP_AGAIN = 10.0
 def owned_here(observed: Observed, view: VmView) -> bool:
     """Whether vcl made this domain, in this cluster, on this node."""
     here = view.here
-    return bool(observed.uid) and observed.cluster_uid == here.cluster_uid and observed.node == here.node
+    return bool(observed.uid) and observed.is_marked(here.cluster_uid, here.node)
 
 
 _BEFORE_LEARNT = (Step.WAIT, Step.RELEASE, Step.COMMIT, Step.CANCEL, Step.CUT_SHORT, Step.THAW)

@@ -130,7 +130,7 @@ async def _mark(context: NodeContext, job: Job, definition: Definition) -> None:
     """The domain says from now on that it is this cluster's, on this node."""
     domain = job.view.seen.observed
     assert isinstance(domain, Observed)
-    marked = (domain.cluster_uid, domain.node) == (context.cluster_uid, context.node)
+    marked = domain.is_marked(context.cluster_uid, context.node)
     if marked and not (domain.persistent or domain.autostart):
         return
     if isinstance(job.controller, Adopter):
