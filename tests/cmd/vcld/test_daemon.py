@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import signal
 import sqlite3
@@ -308,13 +309,16 @@ def test_a_damaged_store_is_refused_in_words(node) -> None:
 
 def test_the_metrics_tell_of_the_cluster(node) -> None:
     node.start()
-    node.until(lambda: "vcl_master 1" in node.metrics())
-    text = node.metrics()
-    assert 'vcl_nodes{standing="Ready"} 1' in text
-    assert "vcl_quorum_nodes_needed 1" in text
-    assert "vcl_epoch 1" in text
-    assert 'vcl_node_ready{node="r1"}' in text
-    node.until(lambda: 'vcl_node_loss_unplaced_vms{node="r1"} 0' in node.metrics())
+    samples = {
+        "vcl_master 1",
+        'vcl_nodes{standing="Ready"} 1',
+        "vcl_quorum_nodes_needed 1",
+        'vcl_node_ready{node="r1"} 1',
+        'vcl_node_loss_unplaced_vms{node="r1"} 0',
+    }
+    # Whole lines: a metric's HELP may begin with a value.
+    node.until(lambda: samples <= set(node.metrics().splitlines()))
+    assert re.search(r"^vcl_epoch [1-9]$", node.metrics(), re.MULTILINE)
 
 
 def test_prometheus_reads_them_at_a_port_once_there_is_a_token(node, tmp_path: Path) -> None:
@@ -336,7 +340,7 @@ def test_prometheus_reads_them_at_a_port_once_there_is_a_token(node, tmp_path: P
         except URLError:
             return ""
 
-    node.until(lambda: "vcl_master 1" in read())
+    node.until(lambda: "vcl_master 1" in read().splitlines())
 
 
 def test_while_its_store_cannot_be_reached_the_daemon_says_so_and_ends_when_told(
