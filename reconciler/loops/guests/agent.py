@@ -413,6 +413,7 @@ class Agent:
                 generation=record.metadata.generation if record is not None else 0,
                 desired=wish,
                 intent=intent,
+                dated=of_older_store(views, keys.intent(Kind.VIRTUAL_MACHINE, name)),
                 purge=record is not None and vm is not None and purges(record, vm),
                 grace=departs.grace(vm),
                 shut_down=context.shut_down(name),

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from reconciler.planning.placement.desired import Wish
+from reconciler.resources.domains import Observed, PauseReason
 from reconciler.resources.errors import ConflictError
 from reconciler.resources.records import Claim, Intent
 from reconciler.resources.virtualmachine import RunStrategy
@@ -88,6 +89,27 @@ def still_to_do(intent: Intent, claim: Claim | None) -> tuple[Verb, ...]:
 def withdrawn(intent: Intent) -> Intent:
     """Without such requests. The start that comes with a restart stays: the guest may be powering off."""
     return replace(intent, restart=None, reset=None, resume=None)
+
+
+def overtaken(intent: Intent, domain: Observed, *, older: bool) -> tuple[Verb, ...]:
+    """The requests that would hold this guest up, and that a later word may have ended: those of an `older`
+    store, and a stop that no verb has written, but a host's list of stopped VMs."""
+    stop = intent.run == "Stop" and (older or intent.run_strategy is None)
+    pause = intent.paused and older and domain.pause_reason is not PauseReason.USER
+    return (Verb.STOP,) * stop + (Verb.PAUSE,) * pause
+
+
+def going_on(intent: Intent, dropped: tuple[Verb, ...], strategy: RunStrategy, start: VerbRequest) -> Intent:
+    """Without these requests, for a guest that is found running. With Manual somebody has started it, though
+    the store may not know: `start` stands for that."""
+    if Verb.STOP in dropped:
+        intent = replace(intent, run=None, force=False)
+    if Verb.PAUSE in dropped:
+        intent = replace(intent, paused=False)
+    asked = intent.run is not None and intent.run_strategy in (None, strategy)
+    if strategy is not RunStrategy.MANUAL or asked:
+        return intent
+    return replace(intent, run="Start", start=start.id, run_strategy=strategy.value, requested=start.now)
 
 
 def honoured(intent: Intent, former: Claim | None) -> Intent:

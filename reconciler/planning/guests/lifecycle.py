@@ -17,6 +17,7 @@ at any instant, and the next one goes on from here.
 from __future__ import annotations
 
 from reconciler.planning.guests.absent import LOOK_AGAIN, absent_claimed, absent_unclaimed
+from reconciler.planning.guests.intents import overtaken
 from reconciler.planning.guests.view import Decision, Step, VmView, wait
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.placement.desired import Wish
@@ -209,8 +210,9 @@ def _present(view: VmView, domain: Observed) -> Decision:
     if never_ran(domain) and not owned_here(domain, view):
         return _destroy(Phase.STARTING, "it was made under another store; it never ran, and is ended")
     unmarked = not owned_here(domain, view) and view.memory.adopted != domain.incarnation
-    unheld = (is_of_earlier_run(claim, domain) or unmarked) and view.wanted.desired is not None
-    if unheld and view.memory.failed is not Step.ADOPT:
+    old_word = view.seen.dated and view.wanted.dated and overtaken(view.wanted.intent, domain, older=True)
+    unheld = is_of_earlier_run(claim, domain) or unmarked or (old_word and not never_ran(domain))
+    if unheld and view.wanted.desired is not None and view.memory.failed is not Step.ADOPT:
         # First it holds what it writes to. If that fails, its claim goes on with the images that it has.
         return Decision(step=Step.ADOPT, phase=_phase_of(domain), message="its record is of an earlier run")
     if not view.runs_here:

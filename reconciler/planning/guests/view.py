@@ -112,6 +112,8 @@ class Wanted:
     controller: str = ""
     generation: int
     desired: Desired | None
+    dated: bool = False
+    """The intent is of an older store: a later word may be lost."""
     intent: Intent
     purge: bool = False
     grace: float = 60.0

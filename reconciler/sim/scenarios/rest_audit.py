@@ -55,6 +55,9 @@ class RestAudit:
         self._living: set[str] = set()
         self._standing: set[str] = set()
         """The keys that give a reason."""
+        self._stops: set[tuple[str, str]] = set()
+        """By key and time of the request."""
+        self._taken_back: set[tuple[str, str]] = set()
         self._restarts: dict[str, str] = {}
         """By VM, the last request for a restart."""
         self._to_restart: set[str] = set()
@@ -70,7 +73,7 @@ class RestAudit:
         living = {each.metadata.uid for each in records if not each.metadata.deletion_timestamp}
         intents = {key: load(Intent, value) for key, value in self._read(OF_VMS).items()}
         self._note_starts(records, intents)
-        stops = {key for key, intent in intents.items() if intent.run == "Stop"}
+        stops = self._stops_that_count(intents)
         restarts = {key.removeprefix(OF_VMS): it.restart for key, it in intents.items() if it.restart}
         self._to_restart |= {vm for vm, _ in restarts.items() - self._restarts.items()}
         self._restarts = restarts
@@ -81,6 +84,13 @@ class RestAudit:
         ended = (self._standing - standing) | (living - self._living)
         self._ended |= dict.fromkeys(ended, self._cluster.world.now)
         self._living, self._standing = living, standing
+
+    def _stops_that_count(self, intents: Mapping[str, Intent]) -> set[str]:
+        """One that has been taken back is no reason when an older store has it again."""
+        stops = {(key, intent.requested) for key, intent in intents.items() if intent.run == "Stop"}
+        self._taken_back |= self._stops - stops
+        self._stops = stops
+        return {key for key, _ in stops - self._taken_back}
 
     def _note_starts(self, records: Sequence[SpecRecord], intents: Mapping[str, Intent]) -> None:
         """A start that is there before the VM was meant for another one."""

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.loops.guests.steps import taking_over
 from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.loops.store import views
 from reconciler.planning import claims
@@ -34,7 +35,7 @@ from reconciler.sim.scenarios.verbs import (
 )
 from reconciler.sim.scenarios.writing import cluster_text, document, virtual_machine
 from reconciler.sim.world import World
-from tests.loops.people import ROOT, People, vm
+from tests.loops.people import ROOT, People, put_back, vm
 from tests.sim.site.site import Site
 
 FILE = "/files/web.root.raw"
@@ -84,6 +85,21 @@ def test_a_guest_that_vcl_has_ended_is_not_left_off_as_if_by_itself(people: Peop
     people.runs("web")
     with pytest.raises(InvariantBroken, match="vm web was ended by vcl, and is left off"):
         people.save("cluster", cluster_text().decode())
+
+
+def test_a_stop_that_was_taken_back_is_no_reason_in_an_older_store(monkeypatch) -> None:
+    with World(seed=3) as world:
+        people = People(world)
+        audits = Invariants(people.cluster, rest=True)
+        people.save("web", vm("web", ROOT))
+        ask_of_vm(people.cluster, "r1", Verb.STOP, "web")
+        people.runs("web")
+        backup = world.storage.cluster.backup()
+        ask_of_vm(people.cluster, "r1", Verb.START, "web")
+        world.run_for(2 * LATE)
+        monkeypatch.setattr(taking_over, "overtaken", lambda *args, **more: ())
+        with pytest.raises(InvariantBroken, match=r"vm web was ended on r. for nothing"):
+            put_back(people.cluster, backup, audits=audits)
 
 
 def test_a_host_that_alone_does_not_reach_the_store_may_end_its_guests(people: People) -> None:

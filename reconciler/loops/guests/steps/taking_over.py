@@ -15,8 +15,9 @@ from reconciler.loops.disks.identities import identity_of, with_former
 from reconciler.loops.disks.preparing import DiskWork, Look
 from reconciler.loops.guests.steps.claims import Job, commit_claim, disk_claims, held_by
 from reconciler.loops.host.context import NodeContext
+from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.planning.guests.adopting import as_it_runs
-from reconciler.planning.guests.intents import honoured
+from reconciler.planning.guests.intents import Verb, VerbRequest, going_on, honoured, overtaken
 from reconciler.planning.guests.whereabouts import asks
 from reconciler.ports.controller import Adopter
 from reconciler.resources import keys
@@ -26,7 +27,8 @@ from reconciler.resources.errors import ConflictError
 from reconciler.resources.images import is_network_client
 from reconciler.resources.inventories import Inventory
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Claim, ClaimPhase, EventType, Pin, Session, SpecRecord, dump
+from reconciler.resources.records import Claim, ClaimPhase, EventType, Intent, Pin, Session, SpecRecord, dump
+from reconciler.resources.virtualmachine import RunStrategy
 
 
 async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClients, job: Job) -> None:
@@ -46,7 +48,10 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     has = await holdings(context, job, look)
     writers = await clients.sole(job.name, images_in(has), _addresses(context))
     await _mark(context, job, look.definition)
-    claim = _claim(context, job, has, (*domain.clients, *writers))
+    asked = keys.intent(Kind.VIRTUAL_MACHINE, job.name)
+    intent, dropped = _asked(context, job.name, domain)
+    said = {asked: dump(intent)} if intent != context.views.intent(job.name) else {}
+    claim = _claim(context, job, intent, has, (*domain.clients, *writers))
     held = held_by(context, job)
     binding, cache = keys.binding(job.name), context.views.cache
     await commit_claim(
@@ -54,7 +59,7 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
         job,
         claim,
         compares={
-            binding: cache.revision_of(binding),
+            **{key: cache.revision_of(key) for key in (binding, *said)},
             keys.fence(context.node): 0,
             **{keys.disk(identity): held.get(keys.disk(identity), 0) for identity in claim.disks},
         },
@@ -63,6 +68,7 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
             **await disks.record_volumes(record, vm, has),
             **_pin(context, job, record, domain),
             **_recorded(context, job.name),
+            **said,
         },
         deletes=tuple(sorted(held.keys() - {keys.disk(identity) for identity in claim.disks})),
     )
@@ -70,6 +76,9 @@ async def take_over(context: NodeContext, disks: DiskWork, clients: NetworkClien
     context.event(
         EventType.NORMAL, Kind.VIRTUAL_MACHINE, job.name, "Adopted", "found it running and took it over"
     )
+    for verb in dropped:
+        words = f"`vcl {verb} {job.name}` is dropped: the guest may have had a later word. Ask again"
+        context.event(EventType.WARNING, Kind.VIRTUAL_MACHINE, job.name, "RequestDropped", words)
 
 
 async def holdings(context: NodeContext, job: Job, look: Look) -> tuple[str, ...]:
@@ -89,12 +98,25 @@ async def holdings(context: NodeContext, job: Job, look: Look) -> tuple[str, ...
     return tuple(sorted(await with_former(context, live) | named | devices))
 
 
-def _claim(context: NodeContext, job: Job, disks: tuple[str, ...], clients: Iterable[str]) -> Claim:
+def _asked(context: NodeContext, name: str, domain: Observed) -> tuple[Intent, tuple[Verb, ...]]:
+    """The intent with which the guest goes on, and the requests that are dropped for that."""
+    views = context.views
+    intent, vm = views.intent(name), views.vm(name)
+    if vm is None:
+        return intent, ()
+    dropped = overtaken(intent, domain, older=of_older_store(views, keys.intent(Kind.VIRTUAL_MACHINE, name)))
+    start = VerbRequest(verb=Verb.START, id=context.ids.uuid(), now=context.clock.wall())
+    return going_on(intent, dropped, RunStrategy(vm.run_strategy), start), dropped
+
+
+def _claim(
+    context: NodeContext, job: Job, asked: Intent, disks: tuple[str, ...], clients: Iterable[str]
+) -> Claim:
     domain, former = job.view.seen.observed, job.view.claim
     assert isinstance(domain, Observed)
     assert job.vm is not None
     own = former if former is not None and former.uid == domain.uid else None
-    intent = honoured(job.view.wanted.intent, own)
+    intent = honoured(asked, own)
     now = tuple(dict.fromkeys(clients))
     before = (*former.former_clients, *former.clients) if former is not None else ()
     return Claim(
