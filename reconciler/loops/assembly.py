@@ -176,7 +176,8 @@ def assemble(
     writer.committed = membership.wake
     hold = Hold()
     bare = _node_context(ports, begun, views, writer, events, frozen)
-    inventories = Inventories(bare)
+    manifests = _manifests(ports, views, writer, events, frozen)
+    inventories = Inventories(bare, manifests.taken)
     whereabouts = Whereabouts(
         views,
         name,
@@ -212,7 +213,6 @@ def assemble(
         return tuple(why for why in (frozen(), rejoin.barred) if why)
 
     osds = _osds(ports, views, membership, events)
-    manifests = _manifests(ports, views, writer, events, frozen)
     mastership = partial(run_master, ports, views, writer, events, membership, schema, osds, whereabouts)
     elector = Elector(
         ElectorContext(

@@ -22,13 +22,14 @@ from reconciler.resources.scans import Base, ManifestFile, Scan
 class DirectoryFaults:
     """`problem`: the scan is incomplete, and why; `gone`: there is no directory; `full`: no writes;
     `unreadable`, `unwritable`: path -> why; `busy`: a tool is at work in it, and which; `indexed`: when git
-    wrote its index, for as long as a rebase or a bisect goes on."""
+    wrote its index, for as long as a rebase or a bisect goes on; `slow`: the seconds that a scan takes."""
 
     problem: str = ""
     gone: bool = False
     full: bool = False
     busy: str = ""
     indexed: float = 0.0
+    slow: float = 0.0
     unreadable: dict[str, str] = field(default_factory=dict)
     unwritable: dict[str, str] = field(default_factory=dict)
     ignored: dict[str, str] = field(default_factory=dict)
@@ -59,6 +60,8 @@ class MemoryManifestDirectory:
     async def scan(self, *, timeout: float) -> Scan:
         """What `files` holds, through the faults."""
         self.scans += 1
+        if self.faults.slow:
+            await asyncio.sleep(self.faults.slow)
         if self.faults.gone:
             return Scan(complete=False, problem="the directory is not there; create or mount it")
         found = [self._file(path) for path in sorted(self.files) if not path_problem(path)]

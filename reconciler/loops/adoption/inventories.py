@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from reconciler.loops.adoption.old_requests import drop_old_requests
@@ -35,13 +36,18 @@ AGAIN = 2.0
 """Seconds until a hypervisor or a store that did not answer is asked again."""
 SETTLE = 0.05
 """Seconds to gather changes before a look."""
+FOR_MANIFESTS = 30.0
+"""Seconds that an accepted store waits for this node's manifests: the directory may be away."""
 
 
 class Inventories:
-    """`run` for ever, also on a frozen node: the others may learn from it."""
+    """`run` for ever, also on a frozen node: the others may learn from it. `manifests()` returns once the
+    store has what is newer in this node's directory."""
 
-    def __init__(self, context: NodeContext) -> None:
+    def __init__(self, context: NodeContext, manifests: Callable[[], Awaitable[None]]) -> None:
         self._context = context
+        self._manifests = manifests
+        self._patience = context.clock.monotonic() + FOR_MANIFESTS
         self._changed = asyncio.Event()
         self._doubt = context.past.doubt
         self._others = Whereabouts(context.views, context.node)
@@ -148,6 +154,7 @@ class Inventories:
         context, cache = self._context, self._context.views.cache
         now = context.clock.wall()
         if self._doubt:
+            await self._await_manifests()
             if not await drop_old_requests(context):
                 self._changed.set()
                 return
@@ -171,6 +178,16 @@ class Inventories:
             )
             log.warning("%s", words)
             context.event(EventType.WARNING, Kind.CLUSTER, "cluster", "Learning", words)
+
+    async def _await_manifests(self) -> None:
+        """Or guests would be ended, moved and started by texts that have long been changed."""
+        try:
+            async with asyncio.timeout(self._patience - self._context.clock.monotonic()):
+                await self._manifests()
+        except TimeoutError:
+            words = "the manifests of this node are not in the accepted store yet: its own count meanwhile"
+            log.warning("%s", words)
+            self._context.event(EventType.WARNING, Kind.NODE, self._context.node, "ManifestsNotRead", words)
 
     def _is_asked(self, before: Inventory) -> bool:
         views = self._context.views

@@ -117,6 +117,7 @@ class ManifestSync:
         self._deletions: dict[ObjectKey, bool] = {}
         self._confirmed: frozenset[str] = frozenset()
         self._wake = asyncio.Event()
+        self._taken = asyncio.Event()
         self._written = 0
         self._refusal = ""
 
@@ -168,6 +169,10 @@ class ManifestSync:
     def compared(self) -> bool:
         """Whether the directory was compared with a store that may be older than it."""
         return self.last is not None and not self._memory.older
+
+    async def taken(self) -> None:
+        """Return once the store has what is newer in the directory."""
+        await self._taken.wait()
 
     async def look(self) -> SyncView:
         """A fresh view, with what other nodes saved brought in, and nothing written to the store.
@@ -372,6 +377,8 @@ class ManifestSync:
         """Keep what the next look needs, tell what changed, and say when to look again."""
         self._absences = plan.absences
         self.held = plan.held
+        if self.compared:
+            self._taken.set()
         objects = self.reader.store().objects
         self._deletions = {
             key: purge

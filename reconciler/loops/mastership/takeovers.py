@@ -52,7 +52,7 @@ class Takeovers:
         whereabouts = self._context.whereabouts
         if whereabouts is None:
             return {}
-        waits = await self._learn(whereabouts, vms)
+        waits = whereabouts.opening() or await self._learn(whereabouts, vms)
         if waits != self.waits:
             log.info("master: %s", waits or "all is known that runs")
         self.waits = waits

@@ -40,7 +40,7 @@ class Whereabouts:
         self._views = views
         self._node = node
         self._heard = heard
-        self._opening = opening
+        self.opening = opening
         self._shared = shared
         self._nodes: Nodes | None = None
         views.cache.subscribe(self._note)
@@ -65,7 +65,7 @@ class Whereabouts:
 
     def waits(self) -> str:
         """Why nothing may be started or ended on any node yet; empty when it may."""
-        return self._opening() or unlearnt(self.nodes())
+        return self.opening() or unlearnt(self.nodes())
 
     def elsewhere(self, name: str, *, here: bool = False) -> str:
         """Why this node must not start the VM: it runs on another one, or may. `here`: why it must not take

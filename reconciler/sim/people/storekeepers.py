@@ -11,6 +11,7 @@ from random import Random
 
 from reconciler.resources import keys
 from reconciler.resources.records import Claim, load
+from reconciler.sim.manifests import DirectoryFaults
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.invariants import Invariants
@@ -20,6 +21,7 @@ from reconciler.sim.world import Agenda
 from reconciler.sim.world.links.storage import LATE_WITHIN
 
 LOOK = 3.0
+READING = 5.0
 
 
 class Storekeepers:
@@ -33,6 +35,7 @@ class Storekeepers:
         self._cluster = cluster
         self._invariants = invariants
         self._random = Random(f"{seed}/storekeepers")
+        self._reading = Random(f"{seed}/reading")
         self._taken: Backup | None = None
         self._at_work = False
 
@@ -75,8 +78,14 @@ class Storekeepers:
         self._at_work = False
         for name, host in self._cluster.hosts.items():
             host.accepts = True
+            self._read_slowly(host.directory.faults)
             if world.node(name).on:
                 world.node(name).start()
+
+    def _read_slowly(self, faults: DirectoryFaults) -> None:
+        """A daemon that starts has every manifest to read."""
+        faults.slow = self._reading.choice((0.0, 0.0, 0.5, 4.0))
+        self._cluster.world.schedule.call_later(READING, lambda: setattr(faults, "slow", 0.0))
 
     def _accept(self) -> None:
         """A daemon that was away sees only later that the store is an older one, and says so."""

@@ -10,6 +10,7 @@ from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.sim.guests.guests import Life, end
 from reconciler.sim.people import by_hand
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_shut_down, ask_to_start
+from reconciler.sim.scenarios.writing import cluster_text
 from reconciler.sim.store import MemoryCluster
 from reconciler.sim.world import World
 from tests.loops.people import People, vm
@@ -53,6 +54,8 @@ class Db:
 
     def goes_on_in(self, store):
         (run,) = self.runs()
+        for host in self.cluster.hosts.values():
+            host.directory.faults.slow = 2.0
         self.people.put_back(store)
         assert self.runs() == [run]
 
@@ -166,6 +169,37 @@ def test_a_manifest_that_lets_it_run_since_counts_in_time(db, was):
     store = db.backup()
     db.save("Always")
     db.goes_on_in(store)
+
+
+def test_so_does_that_of_its_cluster(db):
+    db.people.save("cluster", cluster_text(more='power: "Off"').decode())
+    db.save("Always")
+    store = db.backup()
+    db.people.save("cluster", cluster_text().decode(), wait=8.0)
+    db.goes_on_in(store)
+
+
+def test_and_that_of_its_node(db):
+    db.people.save("db", vm("db", evictionStrategy="Stop"), wait=8.0)
+    home = db.people.home("db")
+    node = f"apiVersion: vcl/v1\nkind: Node\nmetadata: {{name: {home}}}\nspec: {{maintenance: true}}\n"
+    db.world.node(home).stop()
+    db.world.run_for(3.0)
+    db.people.save("node", node)
+    store = db.backup()
+    db.people.save("node", node.replace("true", "false"))
+    db.goes_on_in(store)
+
+
+def test_a_directory_that_is_away_is_not_waited_for_for_ever(db):
+    db.save("Always")
+    store = db.backup()
+    db.ask(Verb.STOP)
+    for host in db.cluster.hosts.values():
+        host.directory.faults.gone = True
+    db.people.put_back(store)
+    assert len(db.runs()) == 1
+    assert any("manifests of this node are not in the accepted store" in it for it in db.people.events("r1"))
 
 
 def test_a_vm_that_is_halted_by_its_manifest_needs_its_start_again(db):
