@@ -26,6 +26,7 @@ from reconciler.planning.manifests.values import (
     Write,
 )
 from reconciler.resources import keys
+from reconciler.resources.kinds import Kind
 from reconciler.resources.records import SpecRecord, dump
 from reconciler.resources.status import ManifestStatus
 
@@ -46,7 +47,7 @@ def plan_sync(view: SyncView, *, batch: int = BATCH_FILES) -> SyncPlan:
     good = [file for file in view.files if standings.verdicts[file.path].standing is Standing.GOOD]
     blocked = [file for file in view.files if _shown(file, view, standings)]
     lost = nameless(view, standings)
-    takes = [write for file in good if (write := _take(file, view, lost)) is not None]
+    takes = [write for file in sorted(good, key=_turn) if (write := _take(file, view, lost)) is not None]
     takes += [write for file in blocked if (write := _show(file, view)) is not None]
     statuses = _statuses(view, standings, deletions) if view.master else ()
     return SyncPlan(
@@ -60,6 +61,13 @@ def plan_sync(view: SyncView, *, batch: int = BATCH_FILES) -> SyncPlan:
         again=_again(view, standings, deletions),
         problem=_problem(view, standings),
     )
+
+
+def _turn(file: FileView) -> tuple[bool, bool]:
+    """VMs come last: one that is placed before its constraint is there stays where it is, and one that starts
+    before the default pool is known gets a blank disk in another."""
+    vms = [manifest.key.kind is Kind.VIRTUAL_MACHINE for manifest in file.manifests]
+    return any(vms), all(vms)
 
 
 def _problem(view: SyncView, standings: Standings) -> str:

@@ -105,6 +105,15 @@ def test_batches_are_bounded_and_never_split_a_file() -> None:
         assert len(write.puts) == 3 * sum(key.startswith("manifest/") for key in write.puts)
 
 
+def test_what_vms_are_placed_and_started_by_is_in_the_store_before_them() -> None:
+    cluster = "apiVersion: vcl/v1\nkind: Cluster\nmetadata: {name: cluster}\nspec: {defaultPool: fast}\n"
+    node = "apiVersion: vcl/v1\nkind: Node\nmetadata: {name: r1}\nspec: {unschedulable: true}\n"
+    files = {"a.yaml": vm("a"), "b.yaml": together(vm("b"), node.encode()), "c.yaml": cluster.encode()}
+    plan = plan_sync(view(files), batch=1)
+    taken = [key for write in plan.writes for key in write.puts if key.startswith("manifest/")]
+    assert taken == ["manifest/c.yaml", "manifest/b.yaml", "manifest/a.yaml"]
+
+
 def test_the_base_names_bytes_before_they_are_written() -> None:
     after = applied(view({"a.yaml": vm("web")}))
     changed = replace(after, files=(file("a.yaml", vm("web", memory="1Gi")),))
