@@ -31,6 +31,8 @@ IMAGES = (SPARE, "second")
 """What it may be; they are there from the beginning."""
 DISKS = re.compile(r"^(  disks: \[.*\})\]$", re.MULTILINE)
 PLUGGED = re.compile(rf", {{name: {SPARE}, [^}}]*}}")
+MAY_COME = b"may still bring the disk"
+"""Of one that was taken out again while no daemon ran: only a restart settles that."""
 NOTE = re.compile(r"\A# .*\n")
 
 
@@ -138,6 +140,8 @@ class Operators:
             # An older store may not know of the pause, and drops the restart or resume that would end it.
             if intent.paused or (older and vm in paused):
                 ask_of_vm(cluster, self._on(), Verb.RESUME, vm)
+            if MAY_COME in (stored(cluster, keys.node_status(Kind.VIRTUAL_MACHINE, vm)) or b""):
+                ask_of_vm(cluster, self._on(), Verb.RESTART, vm)
         self._switch_on()
         if any(host.orders.stand for host in cluster.hosts.values()):
             self._start(self._on())

@@ -37,6 +37,7 @@ def leftovers(cluster: SimCluster, views: Views) -> Iterator[str]:
                 yield f"vm {guest.name} is on {name}, which has not taken it over"
             if (
                 guest.life is Life.ALIVE
+                and record is not None  # else it is left alone
                 and guest.tpm
                 and guest.tpm != remembered(stored(cluster, keys.tpm(guest.uid)))
             ):
