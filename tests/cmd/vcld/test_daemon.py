@@ -218,8 +218,8 @@ def test_guests_of_a_lost_store_are_taken_over_by_the_one_that_is_made_anew(node
     assert "taken over where they run" in frozen
     node.end()
     node.start("--accept-store")
-    node.until(lambda: node.phase("web") == "Running")
-    node.end()
+    node.until(lambda: "the store was accepted" in node.log())
+    node.end(signal.SIGINT)  # as the manual says
     node.start()
     node.until(lambda: node.phase("web") == "Running")
     assert incarnations(state) == runs
