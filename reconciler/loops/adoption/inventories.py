@@ -185,7 +185,7 @@ class Inventories:
             async with asyncio.timeout(self._patience - self._context.clock.monotonic()):
                 await self._manifests()
         except TimeoutError:
-            words = "the manifests of this node are not in the accepted store yet: its own count meanwhile"
+            words = "the manifests of this node could not be read in time: the texts in the store count"
             log.warning("%s", words)
             self._context.event(EventType.WARNING, Kind.NODE, self._context.node, "ManifestsNotRead", words)
 

@@ -95,7 +95,7 @@ def overtaken(intent: Intent, domain: Observed, *, older: bool) -> tuple[Verb, .
     """The requests that would hold this guest up, and that a later word may have ended: those of an `older`
     store, and a stop that no verb has written, but a host's list of stopped VMs."""
     stop = intent.run == "Stop" and (older or intent.run_strategy is None)
-    pause = intent.paused and older and domain.pause_reason is not PauseReason.USER
+    pause = intent.paused and older and domain.pause_reason in (PauseReason.NONE, PauseReason.ISOLATED)
     return (Verb.STOP,) * stop + (Verb.PAUSE,) * pause
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from reconciler.loops.power.requests import ShutdownRequest
@@ -151,11 +153,13 @@ def test_nor_is_one_paused_again(db, since):
     assert [guest.pause for guest in db.guests()] == [PauseReason.USER]
 
 
-def test_one_that_is_still_paused_stays_so(db):
+@pytest.mark.parametrize("reason", [PauseReason.USER, PauseReason.MIGRATION])
+def test_one_that_is_still_paused_stays_so(db, reason):
     db.save("Always")
     db.ask(Verb.PAUSE)
     store = db.backup()
     db.ask(Verb.RESTART, Verb.PAUSE)
+    db.cluster.put(db.people.home("db"), replace(db.guests()[0], pause=reason))
     db.people.put_back(store)
     db.people.says("db", "paused by `vcl pause`")
     assert db.dropped() == []
@@ -199,7 +203,7 @@ def test_a_directory_that_is_away_is_not_waited_for_for_ever(db):
         host.directory.faults.gone = True
     db.people.put_back(store)
     assert len(db.runs()) == 1
-    assert any("manifests of this node are not in the accepted store" in it for it in db.people.events("r1"))
+    assert any("manifests of this node could not be read in time" in it for it in db.people.events("r1"))
 
 
 def test_a_vm_that_is_halted_by_its_manifest_needs_its_start_again(db):
