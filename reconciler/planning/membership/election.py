@@ -15,6 +15,7 @@ from reconciler.planning.membership.liveness import (
     HUBS,
     Sight,
     heard,
+    just_connected,
     majority,
     renews,
     seen,
@@ -188,9 +189,9 @@ def _first_choice(view: ElectionView, timers: Timers) -> str:
 
 
 def _behind_another(view: ElectionView, timers: Timers) -> bool:
-    """Whether a node of a better rank is there, fit or not."""
-    names = [sight.name for sight in view.sights]
-    return any(heard(sight, timers) for sight in view.sights[: names.index(view.me)])
+    """Whether a node of a better rank is there, or about to be heard, fit or not."""
+    better = view.sights[: [sight.name for sight in view.sights].index(view.me)]
+    return any(heard(sight, timers) or just_connected(sight, timers) for sight in better)
 
 
 def _named_successor(view: ElectionView, timers: Timers) -> str | None:

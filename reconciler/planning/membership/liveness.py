@@ -82,6 +82,11 @@ def majority(nodes: int) -> int:
     return nodes // 2 + 1
 
 
+def just_connected(sight: Sight, timers: Timers) -> bool:
+    """Whether its daemon has accepted a connection so lately that a heartbeat may be on its way."""
+    return sight.connected is not None and sight.connected <= timers.mesh_silent
+
+
 def heard(sight: Sight, timers: Timers) -> bool:
     """Whether it is there on the mesh: not any more when its daemon said that it ends."""
     return audible(sight, timers) and not _has_stopped(sight)
@@ -200,7 +205,7 @@ def _judged(me: str, sight: Sight, timers: Timers) -> Judgement:
     if sight.refused is not None:
         reason = "its host refuses connections: it is up, and its daemon is not running"
         return Judgement(standing=Standing.DEGRADED, reason=reason)
-    if sight.connected is not None and sight.connected <= timers.mesh_silent:
+    if just_connected(sight, timers):
         return Judgement(standing=Standing.DEGRADED, reason="connected, and not heard yet")
     mesh = _mesh_silence(sight)
     if in_store:

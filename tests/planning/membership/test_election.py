@@ -246,3 +246,12 @@ def test_a_master_that_is_heard_is_not_off_whatever_was_seen_before() -> None:
     epoch = Epoch(epoch=7, holder="r1")
     back = there("r1", mastering=7)
     assert vacancy(view("r2", back, there("r2"), epoch=epoch, off=frozenset({"r1"})), TIMERS) == ""
+
+
+def test_a_better_node_that_has_just_connected_is_given_a_moment_to_be_heard() -> None:
+    def decided(connected, vacant_for):
+        r1 = Sight(name="r1", rank=1, connected=connected)
+        return type(elect(view("r2", r1, there("r2"), there("r3"), vacant_for=vacant_for), TIMERS))
+
+    assert decided(0.1, 0.5) is Idle
+    assert decided(0.1, 1.0) is decided(None, 0.0) is decided(60.0, 0.0) is Campaign
