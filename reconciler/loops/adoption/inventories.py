@@ -123,23 +123,21 @@ class Inventories:
     async def step(self) -> None:
         """One look. Raises StoreError, ControllerUnavailable."""
         context = self._context
-        if not context.views.exists(keys.inventory(context.node)):
-            await self._write(
-                self._mine()
-            )  # or a hypervisor that hangs would make it look like an old release
         await self._begin()
         revision, before = context.views.cache.revision, self._said()
         strays = await self._strays(before)
         left = await self._left(before, strays, revision)
-        after = self._mine(strays=strays, departed=self._departed(before), left=left)
+        after = Inventory(
+            machine=context.machine_id,
+            session=context.session,
+            strays=strays,
+            departed=self._departed(before),
+            left=left,
+        )
         same = replace(before, at="", revision=0) == after
         if not same or self._is_asked(before):
             await record_layers(context)
             await self._write(replace(after, revision=revision))
-
-    def _mine(self, **said: tuple[Stray, ...] | tuple[Departed, ...]) -> Inventory:
-        mine = Inventory(machine=self._context.machine_id, session=self._context.session)
-        return replace(mine, **said)  # type: ignore[arg-type]
 
     async def _write(self, inventory: Inventory) -> None:
         context = self._context

@@ -31,6 +31,7 @@ from reconciler.ports.store import Store
 from reconciler.resources import keys
 from reconciler.resources.errors import HostFenced, InvalidInput, StoreError
 from reconciler.resources.fencing import FenceRecord
+from reconciler.resources.inventories import Inventory
 from reconciler.resources.membership import Applicant, Member
 from reconciler.resources.records import (
     Claim,
@@ -113,7 +114,8 @@ async def seen_of(store: Store, begun: Begun, views: Views) -> Seen | None:
 async def _attempt(store: Store, entry: Entry, clock: Clock, ids: Ids, after: int) -> Begun | None:
     host = entry.host
     session_key, member_key = keys.session(host.node), keys.member(host.node)
-    compared = [keys.SCHEMA, keys.CLUSTER, session_key, member_key]
+    inventory = keys.inventory(host.node)
+    compared = [keys.SCHEMA, keys.CLUSTER, session_key, member_key, inventory]
     found = await store.get([*compared, keys.EPOCH, keys.fence(host.node)], timeout=10.0)
     if entry.alone:
         _check_alone(host, await store.list(keys.MEMBERS, timeout=10.0))
@@ -131,6 +133,9 @@ async def _attempt(store: Store, entry: Entry, clock: Clock, ids: Ids, after: in
     puts += [Put(key=item.key, value=_as_of(item, host)) for item in claims]
     session = _session(host, found.get(session_key), clock, after)
     puts.append(Put(key=session_key, value=dump(session)))
+    if inventory not in found:  # a session without one is of an older release, which nobody waits for
+        nothing = Inventory(machine=host.machine_id, session=session.session)
+        puts.append(Put(key=inventory, value=dump(nothing)))
     if member_key not in found or found[member_key].value != dump(entry.member):
         puts.append(Put(key=member_key, value=dump(entry.member)))
     compares = {key: found[key].revision if key in found else 0 for key in compared}

@@ -44,6 +44,7 @@ def known_nodes(store: Records, member_keys: Iterable[str], heard: frozenset[str
         fenced=frozenset(fences),
         shut_out=frozenset(node for node, fence in proven.items() if _shuts_out(fence)),
         heard=heard,
+        begun=frozenset(sessions),
         learning=store.record(LEARNT, Learning),
     )
 

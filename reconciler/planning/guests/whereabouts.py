@@ -31,7 +31,7 @@ class Nodes:
     """What is known of all nodes. `down`: hosts that are proven to be off; `sought`: names for which another
     machine waits, which may run VMs too; `fenced`: hosts that are fenced, or about to be; `shut_out`: of
     these, the ones that no Ceph lets write any more. `heard`: who answers on the mesh, this node included;
-    `learning`: None in a store in which no round was ever completed."""
+    `begun`: who has a session; `learning`: None in a store in which no round was ever completed."""
 
     members: frozenset[str]
     inventories: Mapping[str, Inventory] = field(default_factory=dict)
@@ -40,6 +40,7 @@ class Nodes:
     fenced: frozenset[str] = frozenset()
     shut_out: frozenset[str] = frozenset()
     heard: frozenset[str] = frozenset()
+    begun: frozenset[str] = frozenset()
     learning: Learning | None = None
 
     def strays(self, name: str) -> Mapping[str, Stray]:
@@ -119,12 +120,12 @@ def answered(nodes: Nodes, since: int) -> frozenset[str]:
 
 def answers(nodes: Nodes, *, patience: bool) -> Answers:
     """How far a round is. A majority must have answered, and so must all that are heard, while `patience`
-    lasts; after that who is heard and has never written an inventory runs an older release: what runs there
-    is in its claims."""
-    since = nodes.learning.since if nodes.learning is not None else 0
-    known = answered(nodes, since)
-    if not patience:
-        known |= (nodes.members & nodes.heard) - nodes.inventories.keys()
+    lasts; after that who is heard, and has begun a session without an inventory, runs an older release: what
+    runs there is in its claims, unless a person had to accept the store."""
+    learning = nodes.learning or Learning()
+    known = answered(nodes, learning.since)
+    if not (patience or learning.by):
+        known |= (nodes.members & nodes.heard & nodes.begun) - nodes.inventories.keys()
     missing = nodes.members - known
     waits = patience and bool(missing & nodes.heard)
     enough = len(known) >= majority(len(nodes.members)) and not waits

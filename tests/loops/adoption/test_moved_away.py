@@ -176,7 +176,7 @@ def test_a_migration_of_vcls_that_loses_it_to_a_persons_starts_no_second_copy(
         )
     people.world.run_for(10.0)
     there = by_hand.migrate(people.cluster, "web", third, said=said)
-    people.world.run_for(0.03)
+    people.world.run_for(0.04)  # just before the guest has arrived
     ask_to_migrate(people.cluster, "r1", "web", "r1")
     people.world.run_for(60.0)
     assert people.world.log.said("MigrationFailed: neither node")

@@ -564,6 +564,33 @@ def test_manifests_that_were_written_since_count_when_an_older_store_is_put_back
         assert host.directory.files["web.yaml"] == today.encode()
 
 
+@pytest.mark.parametrize("cut", ["from the beginning", "once its session has begun"])
+@pytest.mark.parametrize("others", ["accept", "are new"])
+def test_a_host_that_is_heard_and_does_not_reach_a_new_store_has_not_said_what_runs_there(
+    world: World, cut: str, others: str
+) -> None:
+    lab = Lab(world, *NODES)
+    lab.save("web", vm("web", "files"))
+    lab.until_recorded("web")
+    (home,), runs = lab.copies("web"), lab.runs("web")
+    lab.stop_all()
+    lab.found_anew()
+    lab.accept(home)
+    if cut != "from the beginning":
+        world.run_until(lambda: lab.record(keys.session(home)) != b"{}", 5.0, "its session has begun")
+    world.storage.cut(home)
+    world.run_for(5.0)
+    for name in sorted(set(NODES) - {home}):
+        if others == "accept":
+            lab.accept(name)
+        else:
+            lab.cluster.hosts[name].seen = None
+            world.node(name).start()
+    world.run_for(60.0)
+    assert lab.runs("web") == runs
+    assert load(Learning, lab.record(LEARNT)).unheard == (home,)
+
+
 def test_nothing_is_started_before_a_majority_has_said_what_runs_there(world: World) -> None:
     lab = Lab(world, *NODES)
     lab.save("web", vm("web", "files"))

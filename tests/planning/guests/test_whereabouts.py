@@ -52,11 +52,15 @@ def test_a_round_ends_when_all_that_are_heard_have_looked_since_and_they_are_a_m
 
 def test_a_node_of_an_older_release_holds_nobody_up_for_ever() -> None:
     """It never writes an inventory. What it runs is in its claims."""
-    upgrading = nodes(r1=said(11))
+    upgrading = replace(nodes(learning=None, r1=said(11)), begun=MEMBERS)
     assert not answers(upgrading, patience=True).enough
     assert answers(upgrading, patience=False).enough
-    hangs = nodes(r1=said(11), r2=said(0), r3=said(0))
+    hangs = replace(upgrading, inventories={"r1": said(11), "r2": said(0), "r3": said(0)})
     assert not answers(hangs, patience=False).enough, "they could say it, and have not looked yet"
+    waiting = replace(upgrading, begun=frozenset({"r1", "r2"}))
+    assert answers(waiting, patience=False).missing == ("r3",), "it has not reached this store"
+    accepted = replace(upgrading, learning=ASKED)
+    assert answers(accepted, patience=False).missing == ("r2", "r3"), "their claims may be lost"
 
 
 def test_what_runs_without_a_record_is_bound_to_its_node_and_keeps_its_uid() -> None:

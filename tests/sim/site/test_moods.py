@@ -29,7 +29,7 @@ def test_a_start_waits_for_a_slow_ceph(site: Site) -> None:
 
 
 def test_vcl_meets_each_kind_of_trouble_and_all_guests_run_in_the_end(site: Site) -> None:
-    vms, agenda = ("a", "b", "c", "d", "e"), Agenda(300.0)
+    vms, agenda = ("a", "b", "c", "d", "e"), Agenda(600.0)
     for vm in vms:
         text = virtual_machine(vm, liveness="{periodSeconds: 2, timeoutSeconds: 1}", disk="1Gi")
         site.cluster.save("r1", f"{vm}.yaml", text)
