@@ -159,7 +159,8 @@ class Technicians:
                 self._pass_for_the_old_one(min(new, key=self._barred))
             return
         for host in waiting:
-            self._say_down(host, others[0], cluster.world.node(host).power_on)
+            if not self._is_up(host):
+                self._say_down(host, others[0], cluster.world.node(host).power_on)
         self._forget_wrong_names(others)
 
     def boot_when_told(self) -> None:
@@ -246,6 +247,11 @@ class Technicians:
         # One that came in since an older store was saved cannot ask while Ceph shuts it out.
         shut_out = self._is_new(host) and self._barred(host)
         return asks or self._cluster.hosts[host].last_run is None or shut_out
+
+    def _is_up(self, host: str) -> bool:
+        """Whether the boot that the store knows goes on: of a host that is cut off vcl would believe them."""
+        value, machine = stored(self._cluster, keys.session(host)), self._cluster.world.node(host)
+        return machine.on and value is not None and load(Session, value).boot_id == machine.boot_id
 
     def _is_new(self, host: str) -> bool:
         """Whether the store knows another machine by its name."""
