@@ -40,6 +40,8 @@ def absence(ports: NodePorts, membership: Membership, node: str) -> str:
     standing = standings(ports, membership).get(node)
     if standing is None:
         return "is not a member of the cluster"
+    if standing is Standing.STOPPED and membership.booted_anew(node):
+        return "has booted, and is not heard yet"  # its shutdown is over, and its frozen VMs still wait
     return "" if standing is Standing.READY else f"is {standing.value.lower()}"
 
 

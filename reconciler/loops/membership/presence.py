@@ -138,6 +138,11 @@ class Membership:
         """One member as seen now, or None when it is no member."""
         return next(iter(self._seen([name] if name in self.members() else ())), None)
 
+    def booted_anew(self, name: str) -> bool:
+        """Whether the store knows a later boot of the member's host than its lease does."""
+        sight = self.sight(name)
+        return bool(sight and sight.lease and sight.lease.boot_id != self._context.views.boot_id(name))
+
     def ran_for(self) -> float:
         """Seconds for which this daemon has run without a gap."""
         return self._observations.ran_for(self._context.clock.monotonic())

@@ -11,6 +11,7 @@ from types import MappingProxyType
 from reconciler.domainxml.changing.movable import tie
 from reconciler.loops.store.views import Views
 from reconciler.planning.disks.preparing import pool_of
+from reconciler.planning.membership.liveness import Standing
 from reconciler.planning.migration.turns import SCHEMA, TOO_OLD
 from reconciler.planning.placement.capacity import node_view
 from reconciler.planning.placement.desired import desired, purges, runs
@@ -29,6 +30,7 @@ from reconciler.resources.records import Claim, Session, SpecRecord, VolumeRecor
 from reconciler.resources.status import NodeMasterStatus, NodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
+_STOPPED = f"is {Standing.STOPPED.value.lower()}"
 _READ_BEFORE_YIELDING = 50
 """After so many VMs the event loop gets a turn."""
 
@@ -238,8 +240,12 @@ def read_nodes(
         drained = views.record(keys.master_status(Kind.NODE, name), NodeMasterStatus)
         recalls = frozenset(drained.away) if asked.bring_back and drained is not None else frozenset[str]()
         leaving = bool(asked.drain) and not (gone or asked.stops)
-        renamed = bool(gone) and any(not absent(other) for other in _same_boot(views, name))
-        found.append(replace(view, leaving=leaving, renamed=renamed, recalls=recalls, parallel=parallel))
+        deserted = ""
+        if gone and any(not absent(other) for other in _same_boot(views, name)):
+            deserted = f"the host of {name} has another name"
+        elif gone == _STOPPED and asked.shutdown is None:  # or its policy says what waits for it
+            deserted = f"the daemon of {name} is stopped"
+        found.append(replace(view, leaving=leaving, deserted=deserted, recalls=recalls, parallel=parallel))
     return found
 
 

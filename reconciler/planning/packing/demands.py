@@ -20,7 +20,7 @@ class NodeView:
     `refuses`: why the node takes no new VMs, empty when it does. `leaving`: its VMs are to go elsewhere.
     `recalls`: those that did, and are to come back; `parallel` of either at the same time. `networks`: what
     interfaces can be connected to, by controller, of those that tell; `devices`: what guests can have, too.
-    `renamed`: its host works under another name.
+    `deserted`: why nothing will start here, though the node is not fenced for that; empty when it will.
     """
 
     name: str
@@ -30,7 +30,7 @@ class NodeView:
     taints: tuple[Taint, ...] = ()
     controllers: frozenset[str] = frozenset()
     refuses: str = ""
-    renamed: bool = False
+    deserted: str = ""
     leaving: bool = False
     recalls: frozenset[str] = frozenset()
     parallel: int = 4

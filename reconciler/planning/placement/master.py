@@ -7,7 +7,7 @@ is empty and its images are trashed if that was asked for. A VM on its way count
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from reconciler.planning.packing.plans import unfit
@@ -123,7 +123,7 @@ def plan_master(
     vms: Sequence[VmRecords], nodes: Sequence[NodeView], constraints: Sequence[NamedConstraint]
 ) -> MasterPlan:
     """The plan for this moment. Deterministic; VMs in order of name within each kind of write."""
-    finals, unbinds, demands = _sorted_out(vms, {node.name for node in nodes if node.renamed})
+    finals, unbinds, demands = _sorted_out(vms, {node.name: node.deserted for node in nodes})
     judged = _to_judge(vms, nodes)
     misfits = unfit(nodes, demands, constraints, judged) if judged else {}
     demands = [replace(vm, node=None, leaves=False) if vm.name in misfits else vm for vm in demands]
@@ -160,7 +160,7 @@ def plan_master(
 
 
 def _sorted_out(
-    vms: Sequence[VmRecords], renamed: Collection[str]
+    vms: Sequence[VmRecords], deserted: Mapping[str, str]
 ) -> tuple[list[Finalise], list[Unbind], list[VmDemand]]:
     """What has ended, who needs no node any more, and what the others ask for."""
     finals: list[Finalise] = []
@@ -171,7 +171,7 @@ def _sorted_out(
         if wish is Wish.DELETED and not (_owned(records) or _purge_left(records) or records.sought):
             finals.append(Finalise(vm=name))
             continue
-        if (reason := _unbound_for(records, renamed)) is not None:
+        if (reason := _unbound_for(records, deserted)) is not None:
             unbinds.append(Unbind(vm=name, reason=reason))
             continue
         demand = demanded(records)
@@ -181,15 +181,15 @@ def _sorted_out(
     return finals, unbinds, demands
 
 
-def _unbound_for(records: VmRecords, renamed: Collection[str]) -> str | None:
-    """Why its binding ends, if it does. Nodes that are `renamed` or deleted are not fenced, so nothing else
+def _unbound_for(records: VmRecords, deserted: Mapping[str, str]) -> str | None:
+    """Why its binding ends, if it does. Nodes that are `deserted` or deleted are not fenced, so nothing else
     takes from them what was to start there."""
     if records.binding is None or _owned(records):
         return None
     if not _wants(records):
         return records.desired.reason
-    if records.binding.node in renamed:
-        return f"the host of {records.binding.node} has another name"
+    if why := deserted.get(records.binding.node):
+        return why
     return f"node {records.binding.node} was deleted" if records.home_deleted else None
 
 

@@ -377,6 +377,18 @@ def test_a_vm_that_is_bound_to_a_node_just_as_that_is_deleted_starts_elsewhere(s
     site.until(lambda: site.running("db"), "db runs")
 
 
+def test_a_vm_that_was_to_start_on_a_node_whose_daemon_is_stopped_starts_elsewhere(site: Site) -> None:
+    site.delete("web")
+    site.until(lambda: not site.owner(), "r3 has no VM")
+    site.cluster.save("r1", "db.yaml", DB.replace(b"pool: local", b"pool: files"))
+    site.until(lambda: site.stored(keys.binding("db"), Binding), "db is to start on r3")
+    site.world.node("r3").stop()
+    site.until(lambda: site.said("vm db: unbound: the daemon of r3 is stopped"), "db is free")
+    site.until(lambda: site.said("r3: is stopped"), "it says what it waits for")
+    site.cluster.save("r1", "db.yaml", DB_ANYWHERE.replace(b"pool: local", b"pool: files"))
+    site.until(lambda: site.running("db"), "db runs")
+
+
 def test_a_host_that_has_booted_under_another_name_may_keep_it_once_its_vms_are_let_go(site: Site) -> None:
     site.world.node("r3").stop()
     site.world.run_for(2.0)

@@ -145,6 +145,24 @@ def test_frozen_vms_are_shut_down_and_wait_for_their_host_which_nobody_fences(si
     assert len(site.told("r3")) == 2, "nothing was cancelled"
 
 
+def test_frozen_vms_wait_for_a_host_that_has_booted_and_is_not_heard_yet(site: Site) -> None:
+    site.run("a")
+    site.ask(NodeVerb.SHUTDOWN, policy=FREEZE)
+    site.world.run_until(lambda: site.free("a"), 60.0, "its guest is gone")
+    site.world.node("r3").stop()
+    site.world.run_for(10.0)
+    site.world.node("r3").power_off()
+    before = site.stored(keys.session("r3"))
+    site.world.node("r3").power_on()
+    site.world.run_until(lambda: site.stored(keys.session("r3")) != before, 60.0, "its shutdown is over")
+    site.world.node("r3").pause()
+    site.cluster.save("r2", "b.yaml", manifest("b"))
+    site.world.run_until(lambda: bool(site.runs("b")), 60.0, "the master has planned meanwhile")
+    site.world.node("r3").resume()
+    site.world.run_until(lambda: bool(site.runs("a")), 60.0, "it runs again")
+    assert site.runs("a") == ["r3"]
+
+
 def test_stopped_vms_start_elsewhere_before_the_host_is_off(site: Site) -> None:
     site.run("a", "b", runStrategy="RerunOnFailure")
     site.ask(NodeVerb.SHUTDOWN, policy=STOP)
