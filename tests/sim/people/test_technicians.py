@@ -86,3 +86,17 @@ def test_a_host_that_ran_last_under_a_name_that_the_store_has_not_is_rebooted_as
         assert world.log.said("if that is no member, reboot this host")
         Technicians(site.cluster, seed=3).begin(Agenda(0.0), pace=1.0)
         world.run_until(lambda: site.record(fenced) is None, 60.0, "it is in")
+
+
+def test_a_host_that_was_cut_off_while_it_had_a_wrong_name_is_not_called_down() -> None:
+    with World(seed=3) as world:
+        site = Site(world, fencers=lambda ceph, ports: (SiteFencer(ceph, ports.name), manual_fencer(ports)))
+        host = site.started().owner()
+        site.cluster.rename(host, f"{host}x")
+        world.node(host).kill()
+        world.node(host).start()
+        world.run_until(lambda: world.log.said(f"is called {host}x"), 30.0, "it waits like a new machine")
+        site.vanish(host)
+        Technicians(site.cluster, seed=3).begin(Agenda(0.0), pace=1.0)
+        assert site.failed_over_from(host)
+        assert site.ceph.bars(host), "by a proof, not on their word"

@@ -92,3 +92,12 @@ def test_an_image_that_is_held_beside_all_claims(site: Site, operation: str | No
     site.world.storage.cluster.apply(Txn(id="1", puts=(Put(key=keys.disk("other"), value=held),)))
     site.world.run_for(0.1)
     assert left(site) == [f"other is held for {operation or 'web'}, and no claim has it"]
+
+
+def test_a_tpm_that_is_not_in_the_store_unless_no_manifest_is_about_its_guest(site: Site) -> None:
+    host = site.owner()
+    (guest,) = site.cluster.guests(host)
+    site.cluster.put(host, replace(guest, name="unknown", tpm={"state": "a key"}))
+    assert left(site) == []
+    site.cluster.put(host, replace(guest, tpm={"state": "a key"}))
+    assert left(site) == ["the store does not have what the TPM of web remembers"]
