@@ -61,6 +61,8 @@ class DummyHypervisor:
         self._loaded = False
         self._running = False
         self.tpms = tpms if tpms is not None else {}
+        self.backlog: set[asyncio.Task[object]] = set()
+        """The calls that `Faults.lag` has held up, and that are not answered yet."""
 
     @property
     def faults(self) -> Faults:

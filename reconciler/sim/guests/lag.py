@@ -54,6 +54,8 @@ class Lag:
             return answer
 
         task = asyncio.create_task(late(self._last))
+        self._hypervisor.backlog.add(task)
+        task.add_done_callback(self._hypervisor.backlog.discard)
         await asyncio.wait([task], timeout=timeout)
         if not task.done():
             raise ControllerUnavailable(f"the dummy hypervisor did not answer within {timeout:g} s")

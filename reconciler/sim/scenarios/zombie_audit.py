@@ -51,4 +51,5 @@ class ZombieAudit:
             cluster.world.network.direction(other, name).cut for other in cluster.hosts if other != name
         )
         knows = alone or (cluster.site is not None and cluster.site.shuts_out(name))
-        return awake and knows and host.faults == Faults()
+        behind = host.hypervisor is not None and host.hypervisor.backlog
+        return awake and knows and host.faults == Faults() and not behind

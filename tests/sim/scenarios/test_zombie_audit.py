@@ -31,6 +31,19 @@ def test_a_daemon_that_stands_still_is_excused_and_so_is_one_whose_hypervisor_fa
     assert len(running(site.cluster, "web")) == 2
 
 
+def test_so_is_one_whose_hypervisor_is_well_again_and_has_old_calls_to_work_off(site):
+    old = site.owner()
+    site.world.node(old).pause()
+    site.world.run_until(lambda: len(running(site.cluster, "web")) == 2, 60.0, "it runs twice")
+    site.cluster.hosts[old].suffer(Faults(lag=10 * WITHIN))
+    site.world.node(old).resume()
+    site.world.run_for(2 * WITHIN)
+    site.cluster.hosts[old].suffer(Faults())
+    site.world.run_for(2 * WITHIN)
+    assert len(running(site.cluster, "web")) == 2
+    site.world.run_until(lambda: old not in running(site.cluster, "web"), 10 * WITHIN, "it is ended")
+
+
 def test_a_copy_whose_daemon_does_not_notice_the_cut_is_found(site, monkeypatch):
     monkeypatch.setattr(isolation, "decide_isolation", lambda *_: Decision(measure=Measure.NOTHING))
     site.world.network.isolate(old := site.owner())
