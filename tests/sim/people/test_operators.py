@@ -80,6 +80,26 @@ def test_a_pause_that_an_older_store_does_not_know_lasts_until_they_resume_the_g
     world.run_until(lambda: running(cluster, "a"), 10.0, "it goes on")
 
 
+def test_they_restart_a_guest_whose_disk_was_taken_out_while_it_came_and_no_daemon_ran(site: Site) -> None:
+    cluster, world, plain = site.cluster, site.world, virtual_machine("a", disk="1Gi")
+    cluster.save("r1", "a.yaml", plain)
+    world.run_until(lambda: running(cluster, "a"), 30.0, "it runs")
+    (host,) = running(cluster, "a")
+    cluster.hosts[host].suffer(Faults(hang=("change",)))
+    cluster.save(host, "a.yaml", plain.replace(b"}]", b"}, {name: data, pool: ceph, size: 1Gi}]"))
+    world.run_until(lambda: site.claim("a").plugging, 10.0, "the disk is on its way")
+    world.node(host).kill()
+    cluster.hosts[host].suffer(Faults())
+    cluster.save(host, "a.yaml", virtual_machine("a", disk="1Gi", note="taken out"))
+    world.node(host).start()
+    world.run_for(60.0)
+    assert "name/ceph/a.data" in site.claim("a").disks
+    Operators(cluster, 3).begin(Agenda(1.0), 1e9)
+    world.run_for(30.0)
+    assert running(cluster, "a")
+    assert "name/ceph/a.data" not in site.claim("a").disks
+
+
 def test_they_switch_the_hosts_on_that_a_shutdown_has_switched_off(site):
     ask_to_shut_down(site.cluster, "r1", ShutdownRequest(deadline=5.0, power_off=True))
     site.world.run_until(lambda: not any(node.on for node in site.world.nodes), 60.0, "all are off")
