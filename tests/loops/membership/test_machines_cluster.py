@@ -352,16 +352,16 @@ def test_a_host_that_was_renamed_under_its_guest_is_not_down(site: Site) -> None
     site.until(lambda: site.running() == [], "web is looked after again: it is stopped")
 
 
-def kill_r3_before_it_starts_db(site: Site) -> None:
+def bind_db_to_r3(site: Site) -> None:
     site.delete("web")
     site.until(lambda: not site.owner(), "r3 has no VM")
     site.cluster.save("r1", "db.yaml", DB.replace(b"pool: local", b"pool: files"))
     site.until(lambda: site.stored(keys.binding("db"), Binding), "db is to start on r3")
-    site.world.node("r3").kill()
 
 
 def test_a_vm_that_was_to_start_on_a_host_that_is_renamed_starts_all_the_same(site: Site) -> None:
-    kill_r3_before_it_starts_db(site)
+    bind_db_to_r3(site)
+    site.world.node("r3").kill()
     site.cluster.save("r1", "db.yaml", DB_ANYWHERE.replace(b"pool: local", b"pool: files"))
     site.cluster.rename("r3", "store1")
     site.world.node("r3").start()
@@ -370,7 +370,8 @@ def test_a_vm_that_was_to_start_on_a_host_that_is_renamed_starts_all_the_same(si
 
 
 def test_a_vm_that_is_bound_to_a_node_just_as_that_is_deleted_starts_elsewhere(site: Site) -> None:
-    kill_r3_before_it_starts_db(site)
+    bind_db_to_r3(site)
+    site.world.node("r3").kill()
     site.world.storage.cluster.apply(Txn(id="deletion", deletes=(keys.member("r3"),)))
     site.until(lambda: site.said("vm db: unbound: node r3 was deleted"), "db is free")
     site.cluster.save("r1", "db.yaml", DB_ANYWHERE.replace(b"pool: local", b"pool: files"))
@@ -378,10 +379,7 @@ def test_a_vm_that_is_bound_to_a_node_just_as_that_is_deleted_starts_elsewhere(s
 
 
 def test_a_vm_that_was_to_start_on_a_node_whose_daemon_is_stopped_starts_elsewhere(site: Site) -> None:
-    site.delete("web")
-    site.until(lambda: not site.owner(), "r3 has no VM")
-    site.cluster.save("r1", "db.yaml", DB.replace(b"pool: local", b"pool: files"))
-    site.until(lambda: site.stored(keys.binding("db"), Binding), "db is to start on r3")
+    bind_db_to_r3(site)
     site.world.node("r3").stop()
     site.until(lambda: site.said("vm db: unbound: the daemon of r3 is stopped"), "db is free")
     site.until(lambda: site.said("r3: is stopped"), "it says what it waits for")
