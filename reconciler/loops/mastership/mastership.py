@@ -15,6 +15,7 @@ from reconciler.loops.membership.presence import Membership
 from reconciler.loops.membership.schema import SchemaRule
 from reconciler.loops.node_ports import NodePorts
 from reconciler.loops.placement.context import MasterContext
+from reconciler.loops.placement.input import DAEMON_STOPPED
 from reconciler.loops.store.events import EventRecorder
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.whereabouts import Whereabouts
@@ -40,8 +41,8 @@ def absence(ports: NodePorts, membership: Membership, node: str) -> str:
     standing = standings(ports, membership).get(node)
     if standing is None:
         return "is not a member of the cluster"
-    if standing is Standing.STOPPED and membership.booted_anew(node):
-        return "has booted, and is not heard yet"  # its shutdown is over, and its frozen VMs still wait
+    if standing is Standing.STOPPED:  # after a boot its shutdown is over, and its frozen VMs still wait
+        return "has booted, and is not heard yet" if membership.booted_anew(node) else DAEMON_STOPPED
     return "" if standing is Standing.READY else f"is {standing.value.lower()}"
 
 

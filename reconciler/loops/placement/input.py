@@ -11,7 +11,6 @@ from types import MappingProxyType
 from reconciler.domainxml.changing.movable import tie
 from reconciler.loops.store.views import Views
 from reconciler.planning.disks.preparing import pool_of
-from reconciler.planning.membership.liveness import Standing
 from reconciler.planning.migration.turns import SCHEMA, TOO_OLD
 from reconciler.planning.placement.capacity import node_view
 from reconciler.planning.placement.desired import desired, purges, runs
@@ -30,7 +29,8 @@ from reconciler.resources.records import Claim, Session, SpecRecord, VolumeRecor
 from reconciler.resources.status import NodeMasterStatus, NodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
-_STOPPED = f"is {Standing.STOPPED.value.lower()}"
+DAEMON_STOPPED = "is stopped"
+"""What `absent` says of a node whose daemon has ended, on a host that is not known to have booted since."""
 _READ_BEFORE_YIELDING = 50
 """After so many VMs the event loop gets a turn."""
 
@@ -243,7 +243,7 @@ def read_nodes(
         deserted = ""
         if gone and any(not absent(other) for other in _same_boot(views, name)):
             deserted = f"the host of {name} has another name"
-        elif gone == _STOPPED and asked.shutdown is None:  # or its policy says what waits for it
+        elif gone == DAEMON_STOPPED and asked.shutdown is None:  # or its policy says what waits for it
             deserted = f"the daemon of {name} is stopped"
         found.append(replace(view, leaving=leaving, deserted=deserted, recalls=recalls, parallel=parallel))
     return found

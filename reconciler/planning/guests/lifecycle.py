@@ -42,6 +42,9 @@ another host sends it. One that stays so is what a start has left, perhaps under
 STOP_AGAIN = 10.0
 """Seconds after which a guest is asked again: one that still boots hears no power button."""
 
+_RESTART = "restart asked for"
+"""The one reason for a stop to which the `--force` of a restart applies."""
+
 
 def owned_here(observed: Observed, view: VmView) -> bool:
     """Whether vcl made this domain, in this cluster, on this node."""
@@ -218,7 +221,7 @@ def _present(view: VmView, domain: Observed) -> Decision:
     if not view.runs_here:
         return _stop(view, domain, claim, view.stop_reason)
     if view.wanted.intent.restart and view.wanted.intent.restart != claim.restart and not never_ran(domain):
-        return _stop(view, domain, claim, "restart asked for")
+        return _stop(view, domain, claim, _RESTART)
     if domain.phase is DomainPhase.STOPPING:
         return wait(Phase.STOPPING, "the guest is shutting down", view.now + STOP_POLL)
     if never_ran(domain):
@@ -352,7 +355,7 @@ def _stop(view: VmView, domain: Observed, claim: Claim, why: str) -> Decision:
         # A record that cannot be read says nothing: the guest goes on.
         return wait(Phase.UNKNOWN, "its record in the store cannot be read; the guest is left running")
     memory = view.memory
-    force = view.wanted.desired.force or (view.wanted.intent.force and why == "restart asked for")
+    force = view.wanted.desired.force or (view.wanted.intent.force and why == _RESTART)
     deleting = view.wanted.desired.wish is Wish.DELETED
     phase = Phase.TERMINATING if deleting else Phase.STOPPING
     at_once = force or view.wanted.grace <= 0
