@@ -34,7 +34,7 @@ def check(place: MountedTarget, key: Plain, *, deep: bool, mend: bool) -> bool:
         needed = f"; it is part of {', '.join(damage.backups)}" if damage.backups else ""
         complain(f"{damage.file} {damage.why}{needed}")
     if found.damages and mend:
-        guarded(lambda: verifying.mend(place, found.damages))
+        guarded(lambda: verifying.mend(place, found.damages, key))
         warn("the next backup of each of these VMs reads everything, and mends what its disks still have")
     sealed = f", {found.sealed} of them without their key" if found.sealed else ""
     looked = "read" if deep else "there"

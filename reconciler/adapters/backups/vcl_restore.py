@@ -445,6 +445,8 @@ def _show(files: Files, key: Plain) -> None:
             head = Backup(files, f"backups/{id}.vcl", key).head
             disks = ", ".join(f"{disk['name']} ({disk['size'] >> 20} MiB)" for disk in head["disks"])
             said = f"{head['level']}  {disks}"
+        except FileNotFoundError:  # pruned just now
+            continue
         except RestoreError as error:
             said = error.message
         sys.stdout.write(f"{id}  {said}\n")

@@ -29,6 +29,8 @@ from reconciler.adapters.backups.vcl_restore import (
 )
 from reconciler.ports.backups import BackupTarget
 
+_MISSING = "is missing"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Damage:
@@ -58,9 +60,8 @@ def verify(
     Blocks for long. Raises BackupStopped, and TargetUnavailable.
     """
     key, effort = key or Plain(), effort or Effort()
-    ids = backups(target)
-    good, damages = _lists(target, ids, key)
-    sealed = len(ids) - len(good) - len(damages)
+    good, sealed, damages = _lists(target, key)
+    lists = len(good) + sealed + len(damages)
     count = 0
     bad: dict[str, str] = {}
     meter = Meter(effort, 0)
@@ -70,41 +71,41 @@ def verify(
             for directory in sorted(name for name in target.names("blocks") if name.startswith(share)):
                 files = [f"blocks/{directory}/{name}" for name in sorted(target.names(f"blocks/{directory}"))]
                 tasks = (
-                    (number, partial(_block, target, file, key, meter, deep))
+                    (number, partial(_block, target, file, needed.get(_name(file)), meter, deep))
                     for number, file in enumerate(files)
                 )
                 bad.update(
                     (files[number], why) for number, why in in_order(pool, tasks, 2 * effort.threads) if why
                 )
-                needed.difference_update(map(_name, files))
+                for file in files:
+                    needed.pop(_name(file), None)
                 count += len(files)
                 meter.guess((int(directory, 16) + 1) / 256)
-            aside = {_name(file) for file in target.names("aside")}
-            bad.update((block_file(name, key), "is missing") for name in needed - aside)
+            bad.update((block_file(name, needed[name]), _MISSING) for name in _nowhere(target, set(needed)))
     damages += [*_about(target), *_concerned(target, good, bad, key)]
     return Verified(
-        backups=len(ids),
+        backups=lists,
         sealed=sealed,
         blocks=count,
         damages=tuple(sorted(damages, key=lambda damage: damage.file)),
     )
 
 
-def mend(target: BackupTarget, damages: Iterable[Damage]) -> None:
+def mend(target: BackupTarget, damages: Iterable[Damage], key: Plain | None = None) -> None:
     """Have the next backups of the VMs concerned read everything, and so store again what their disks still
     have: that mends the older ones, too. Only for the target itself; a copy gets its files from there."""
     for damage in damages:
-        if damage.file.startswith("blocks/"):
-            make_way(target, damage.file)
+        make_way(target, damage.file, _key_of(damage.file, key if damage.backups else None))
         for id in damage.backups:
             target.write(f"backups/{id}.vcl{SUSPECT}", ())
 
 
-def _lists(target: BackupTarget, ids: Iterable[str], key: Plain) -> tuple[list[str], list[Damage]]:
-    """The lists that can be read, and those that are damaged."""
+def _lists(target: BackupTarget, key: Plain) -> tuple[list[str], int, list[Damage]]:
+    """The lists that can be read, how many are of another key, and those that are damaged."""
     good: list[str] = []
     damages: list[Damage] = []
-    for id in ids:
+    sealed = 0
+    for id in backups(target):
         file = f"backups/{id}.vcl"
         try:
             _check_parts(target, file)
@@ -114,9 +115,9 @@ def _lists(target: BackupTarget, ids: Iterable[str], key: Plain) -> tuple[list[s
             continue
         except Damaged as error:
             damages.append(Damage(file=error.file, why=error.why, backups=(id,)))
-        except RestoreError:  # of another key
-            continue
-    return good, damages
+        except RestoreError:
+            sealed += 1
+    return good, sealed, damages
 
 
 def _check_parts(target: BackupTarget, file: str) -> None:
@@ -128,23 +129,33 @@ def _check_parts(target: BackupTarget, file: str) -> None:
         offset += LEADER.size + told[0]
 
 
-def _needed(target: BackupTarget, ids: Iterable[str], key: Plain, share: str) -> set[str]:
-    """The blocks that backups need whose names begin with `share`."""
-    found: set[str] = set()
+def _needed(target: BackupTarget, ids: Iterable[str], key: Plain, share: str) -> dict[str, Plain]:
+    """The blocks that backups need whose names begin with `share`, each with its key."""
+    found: dict[str, Plain] = {}
     for id in ids:
         with contextlib.suppress(FileNotFoundError):
+            its = Backup(target, f"backups/{id}.vcl", key).key
             for names in named(target, f"backups/{id}.vcl", key):
-                found.update(name for name in names if name.startswith(share))
+                found.update((name, its) for name in names if name.startswith(share))
     return found
 
 
-def _block(target: BackupTarget, file: str, key: Plain, meter: Meter, deep: bool) -> str:
+def _nowhere(target: BackupTarget, names: set[str]) -> set[str]:
+    """Those of these blocks that are neither set aside nor in their place. Prunes move them to and fro, so
+    both are looked at in turns, as a restore does."""
+    for _ in range(3):
+        for directory in ("aside", *sorted({f"blocks/{name[:2]}" for name in names})):
+            names = names - {_name(file) for file in target.names(directory)}
+    return names
+
+
+def _block(target: BackupTarget, file: str, key: Plain | None, meter: Meter, deep: bool) -> str:
     """What is wrong with a block's file; empty for nothing."""
     try:
         if deep:
             content = target.read(file)
             meter.take(len(content))
-            check_block(content, file, key if file.endswith(key.suffix) else None)
+            check_block(content, file, _key_of(file, key))
             return ""
         meter.take(0)
         found = target.find(file)
@@ -169,7 +180,7 @@ def _concerned(target: BackupTarget, ids: Iterable[str], bad: dict[str, str], ke
             for name in needed:
                 concerned[name].append(id)
     for file, why in bad.items():
-        if concerned[_name(file)] or why != "is missing":  # else the backups were pruned meanwhile
+        if concerned[_name(file)] or why != _MISSING:  # else the backups were pruned meanwhile
             yield Damage(file=file, why=why, backups=tuple(concerned[_name(file)]))
 
 
@@ -180,12 +191,18 @@ def _about(target: BackupTarget) -> Iterator[Damage]:
         try:
             there[name] = target.read(name)
         except FileNotFoundError:
-            yield Damage(file=name, why="is missing", backups=())
+            yield Damage(file=name, why=_MISSING, backups=())
             return
     told = there.pop(SUMS).splitlines()
     for name, expected in zip(there, sums(there).splitlines(), strict=True):
         if expected not in told:
             yield Damage(file=name, why=f"is damaged, or {SUMS} is", backups=())
+
+
+def _key_of(file: str, named_with: Plain | None) -> Plain | None:
+    """What a block is opened with. An encrypted one does not tell its key, and looks damaged under any other:
+    so only the key of a list that names it counts, and else its checksum is all that is looked at."""
+    return Plain() if file.endswith(Plain.suffix) else named_with
 
 
 def _name(file: str) -> str:

@@ -10,7 +10,7 @@ import pytest
 from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.pruning import YOUNG, prune
 from reconciler.adapters.backups.vcl_restore import Backup, Keyed, Plain, RestoreError, read_key
-from reconciler.adapters.backups.verifying import verify
+from reconciler.adapters.backups.verifying import mend, verify
 from reconciler.resources.errors import BackupDamaged
 from reconciler.sim.backups import SimDisk, SimTarget
 from reconciler.testing.backups import prepared, restored, subject
@@ -72,6 +72,36 @@ def test_flipped_bytes_are_found_without_the_key_too() -> None:
         target.flip(file, 300)
         assert [damage.file for damage in verify(target, deep=True).damages] == [file]
         target.flip(file, 300)
+
+
+def test_a_check_with_another_key_takes_no_block_for_damaged() -> None:
+    target, disk, id = made()
+    back_up(target, subject(1), {"root": disk.snapshot("b")}, key=OTHER)
+    found = verify(target, deep=True, key=OTHER)
+    mend(target, found.damages, OTHER)
+    assert restored(target, id, key=KEY) == disk.data
+    assert (found.backups, found.sealed, found.damages) == (2, 1, ())
+
+
+def test_a_block_with_the_bytes_of_another_is_found_with_its_key_and_stored_anew() -> None:
+    target, disk, id = made()
+    one, other = (name for name in target.files if name.endswith(".aes"))
+    target.write(one, (target.read(other),))
+    found = verify(target, deep=True, key=KEY)
+    assert [(damage.file, damage.backups) for damage in found.damages] == [(one, (id,))]
+    mend(target, found.damages, KEY)
+    back_up(target, subject(1), {"root": disk.snapshot("b")}, key=KEY)
+    assert restored(target, id, key=KEY) == disk.data
+
+
+def test_backups_from_before_the_key_are_checked_as_without_it() -> None:
+    target, disk = prepared(), SimDisk(12 * MIB)
+    disk.write(0, os.urandom(12 * MIB))
+    back_up(target, subject(), {"root": disk.snapshot("a")})
+    one, other, gone = sorted(name for name in target.files if name.endswith(".zst"))
+    target.write(one, (target.read(other),))
+    target.remove(gone)
+    assert [damage.file for damage in verify(target, deep=True, key=KEY).damages] == [one, gone]
 
 
 def test_nothing_is_pruned_without_the_key() -> None:

@@ -61,6 +61,12 @@ def test_it_lists_what_there_is(place: Path) -> None:
     assert second.endswith("root (40 MiB), data (40 MiB)")
 
 
+def test_a_backup_that_is_gone_when_it_is_read_hides_no_other(place: Path) -> None:
+    (place / "backups/web1/20251231T000000Z-0.vcl").symlink_to("pruned")
+    listed = run(place)
+    assert (listed.returncode, len(listed.stdout.splitlines())) == (0, 2)
+
+
 def test_it_restores_the_newest_one_of_a_vm_and_keeps_it_sparse(
     place: Path, image: Path, tmp_path: Path
 ) -> None:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import itertools
 import os
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from reconciler.adapters.backups.making.engine import back_up
-from reconciler.adapters.backups.verifying import mend, verify
+from reconciler.adapters.backups.pruning import YOUNG, prune
+from reconciler.adapters.backups.verifying import Verified, mend, verify
 from reconciler.sim.backups import SimDisk, SimTarget
 from reconciler.testing.backups import ALONE, prepared, restored, subject
 
@@ -81,3 +84,42 @@ def test_an_empty_block_is_found_without_reading_it() -> None:
     target.write(block, ())
     (damage,) = verify(target).damages
     assert (damage.file, damage.why) == (block, "is empty")
+
+
+def verified_beside_a_prune(files: dict, going: list[str], deep: bool) -> Iterator[Verified]:
+    """Once for each step of the check before which a prune can come."""
+    for moment in itertools.count():
+        target, steps = SimTarget(files=dict(files), now=YOUNG + 1), itertools.count(-moment)
+        target.before = lambda _, target=target, steps=steps: next(steps) == 0 and prune(target, going)
+        found = verify(target, deep=deep, effort=ALONE)
+        if next(steps) <= 0:
+            return
+        yield found
+
+
+@pytest.mark.parametrize("deep", [False, True])
+@pytest.mark.parametrize("going", [IDS[:1], IDS[1:], IDS], ids=["first", "last", "both"])
+def test_what_is_pruned_meanwhile_is_neither_damaged_nor_without_its_key(going, deep) -> None:
+    found = verified_beside_a_prune(TARGET.files, going, deep)
+    assert {(each.sealed, each.damages) for each in found} == {(0, ())}
+
+
+def test_blocks_that_a_prune_puts_back_meanwhile_are_not_missing() -> None:
+    left = SimTarget(files=dict(TARGET.files))
+    for file in [name for name in left.files if name.startswith("blocks/")]:
+        left.move(file, f"aside/killed.{file.rpartition('/')[2]}")
+    assert {each.damages for each in verified_beside_a_prune(left.files, [], deep=False)} == {()}
+
+
+@pytest.mark.parametrize("how", ["missing", "flipped"])
+def test_a_block_that_is_whole_again_at_the_end_of_a_long_check_stays(how: str) -> None:
+    target, disk = prepared(), SimDisk(MIB)
+    disk.write(0, os.urandom(MIB))
+    back_up(target, subject(0), {"root": disk.snapshot("a")})
+    (block,) = (name for name in target.files if name.startswith("blocks/"))
+    target.remove(block) if how == "missing" else target.flip(block, 1000)
+    slow = verify(target, deep=True)
+    mend(target, verify(target, deep=True).damages)  # on another host
+    mended = back_up(target, subject(1), {"root": disk.snapshot("b")})
+    mend(target, slow.damages)
+    assert restored(target, mended.id) == disk.data

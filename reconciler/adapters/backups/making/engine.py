@@ -22,7 +22,7 @@ from reconciler.adapters.backups.making.lists import ListWriter
 from reconciler.adapters.backups.making.meter import Effort, Meter
 from reconciler.adapters.backups.making.publishing import Vanished, publish
 from reconciler.adapters.backups.making.stretches import StretchWriter
-from reconciler.adapters.backups.vcl_restore import Backup, Blocks, Damaged, Plain, RestoreError
+from reconciler.adapters.backups.vcl_restore import Backup, Blocks, Damaged, Plain, RestoreError, check_block
 from reconciler.planning.backups.batches import GATHERED, batches
 from reconciler.planning.backups.changes import KEPT, STRETCH, ZERO, by_stretch
 from reconciler.ports.backups import BackupSource, BackupTarget
@@ -81,7 +81,7 @@ def back_up(
             except (Vanished, FileNotFoundError):
                 base, remark = None, "what it built on was pruned meanwhile"
             except Damaged as error:
-                raise _set_aside(target, base, error) from error
+                raise _set_aside(target, base, error, key) from error
             except SourceDiffers:
                 _suspect(target, base)
                 raise
@@ -246,14 +246,19 @@ def _suspect(target: BackupTarget, base: Backup | None) -> None:
         target.write(f"{base.file}{SUSPECT}", ())
 
 
-def make_way(target: BackupTarget, block: str) -> None:
-    """Take the file of a damaged block away, so that the next backup stores it again."""
-    with contextlib.suppress(FileNotFoundError):
-        target.move(block, f"damaged/{block.rpartition('/')[2]}")
+def make_way(target: BackupTarget, file: str, key: Plain | None) -> None:
+    """Take the file of a damaged block away, so that the next backup stores it again. No restore finds it
+    then, so it is read once more: it may have been stored anew meanwhile, or only the reading was wrong."""
+    if file.startswith("blocks/"):
+        with contextlib.suppress(FileNotFoundError):
+            try:
+                check_block(target.read(file), file, key)
+            except Damaged:
+                target.move(file, f"damaged/{file.rpartition('/')[2]}")
 
 
-def _set_aside(target: BackupTarget, base: Backup | None, error: Damaged) -> BackupDamaged:
+def _set_aside(target: BackupTarget, base: Backup | None, error: Damaged, key: Plain) -> BackupDamaged:
     _suspect(target, base)
-    make_way(target, error.file)
+    make_way(target, error.file, key)
     cure = "run the backup again: it reads everything, and stores it anew if the disk still has it"
     return BackupDamaged(error.message, cure=cure)
