@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import errno
 import functools
 import hashlib
 import hmac
@@ -397,6 +398,21 @@ def runs(data: bytes) -> Iterator[tuple[int, int, bool]]:
         yield start, len(data) - start, empty
 
 
+def _alone(device: str) -> int:
+    """Open a block device that nothing else on this host has: mounts and LVM claim theirs, QEMU locks it."""
+    handle = None
+    try:
+        handle = os.open(device, os.O_WRONLY | os.O_EXCL)
+        os.lockf(handle, os.F_TLOCK, 0)
+    except OSError as error:
+        if handle is not None:
+            os.close(handle)
+        if error.errno in (errno.EBUSY, errno.EAGAIN):
+            raise RestoreError(f"{device} is in use", "unmount it, or stop the VM that has it") from error
+        raise
+    return handle
+
+
 class RawFile:
     """A new file, which stays sparse and has its name after `close`; or a block device."""
 
@@ -406,11 +422,12 @@ class RawFile:
         if not self._device and os.path.lexists(path):
             raise RestoreError(f"{path} exists already", "remove it, or name another file")
         self._partial = path if self._device else f"{path}.partial"
-        flags = os.O_WRONLY | os.O_CLOEXEC | (0 if self._device else os.O_CREAT | os.O_TRUNC)
-        self._handle = os.open(self._partial, flags, 0o600)
-        if self._device and os.lseek(self._handle, 0, os.SEEK_END) < size:
-            raise RestoreError(f"{path} is smaller than the disk, which has {size} bytes")
-        if not self._device:
+        if self._device:
+            self._handle = _alone(path)
+            if os.lseek(self._handle, 0, os.SEEK_END) < size:
+                raise RestoreError(f"{path} is smaller than the disk, which has {size} bytes")
+        else:
+            self._handle = os.open(self._partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
             os.truncate(self._handle, size)
 
     def write(self, data: bytes, offset: int) -> None:

@@ -25,11 +25,23 @@ def to_file(backup: Backup, disk: str, files: Files, path: Path, tell: Tell) -> 
         restore(backup, disk, files, output, progress=lambda done: tell(done / max(1, size)))
         output.close()
         if qcow2:
-            command = ["qemu-img", "convert", "-f", "raw", "-O", "qcow2", str(plain), str(path)]
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-            if done.returncode:
-                raise RestoreError(f"cannot make {path}: {done.stderr.strip()}")
+            _convert(plain, path)
     finally:
         for left in (f"{plain}.partial", *([str(plain)] if qcow2 else [])):
             if not path.is_block_device():
                 Path(left).unlink(missing_ok=True)
+
+
+def _convert(raw: Path, path: Path) -> None:
+    """Like a raw file, it is its owner's alone, and has its name when it is whole and on the disk."""
+    partial = Path(f"{path}.partial").absolute()  # qemu-img takes '-a' for an option and 'a:b' for a protocol
+    partial.touch(mode=0o600)
+    try:
+        how = ["-f", "raw", "-O", "qcow2", "-t", "writeback"]
+        command = ["qemu-img", "convert", *how, str(raw.absolute()), str(partial)]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise RestoreError(f"cannot make {path}: {done.stderr.strip()}")
+        partial.rename(path)
+    finally:
+        partial.unlink(missing_ok=True)
