@@ -71,6 +71,15 @@ class TestProcessRunner(BackupRunnerContract):
         listed = [(each.id, each.taken) for each in await self.listed(runner)]
         assert listed == [(first.id, ""), (second.id, job.taken)]
 
+    async def test_a_host_with_another_key_is_told_so(self, runner: ProcessRunner, tmp_path: Path) -> None:
+        key = tmp_path / "key"
+        key.write_bytes(b"k" * 32)
+        target = replace(self.target(), key_file=str(key))
+        await runner.back_up(replace(self.job(1), target=target), quietly)
+        key.write_bytes(b"k" * 32 + b"\n")
+        with pytest.raises(BackupError, match=r"is encrypted with the key \w+; give its key file"):
+            await runner.listed(target, "web")
+
     async def test_the_target_is_not_kept_open_so_it_can_be_unmounted(self, runner: ProcessRunner) -> None:
         made = await runner.back_up(self.job(1), quietly)
         await self.listed(runner)
