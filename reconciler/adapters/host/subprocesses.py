@@ -59,7 +59,7 @@ async def run(
                 _drain(process.stdout, on_output),
                 _drain(process.stderr, None),
                 process.wait(),
-                _tell(process.stdin, input),
+                asyncio.shield(_tell(process.stdin, input)),
             )
     except BaseException:
         await _kill(process)
@@ -92,13 +92,14 @@ async def _drain(stream: asyncio.StreamReader | None, on_output: Callable[[bytes
 
 
 async def _tell(stream: asyncio.StreamWriter | None, input: bytes | None) -> None:
-    """A program that does not read to the end is none the worse for it."""
+    """A program that does not read to the end is none the worse for it. The end of the pipe is always waited
+    for, also of a program that is killed: else asyncio of Python 3.11.2 logs its break as an error."""
     if stream is None or input is None:
         return
-    with contextlib.suppress(ConnectionError):
-        stream.write(input)
-        await stream.drain()
+    stream.write(input)
     stream.close()
+    with contextlib.suppress(ConnectionError):
+        await stream.wait_closed()
 
 
 async def _kill(process: asyncio.subprocess.Process) -> None:

@@ -1,6 +1,8 @@
 """Every program has a deadline, and nothing that was started outlives a call that failed."""
 
 import asyncio
+import contextlib
+import gc
 import os
 import sys
 from pathlib import Path
@@ -18,6 +20,19 @@ async def test_output_errors_and_status_come_back() -> None:
 async def test_messages_are_english_and_input_is_empty() -> None:
     done = await run(["/bin/sh", "-c", "echo $LC_ALL; cat"], timeout=30.0)
     assert done.output == "C\n"
+
+
+async def test_more_input_than_a_pipe_holds_is_read_to_its_end() -> None:
+    assert (await run(["wc", "-c"], timeout=30.0, input=bytes(KEPT))).output == f"{KEPT}\n"
+
+
+@pytest.mark.parametrize(("command", "timeout"), [(["true"], 30.0), (["sleep", "600"], 0.05)])
+async def test_input_that_is_not_read_leaves_no_error_in_the_log(command, timeout, caplog) -> None:
+    with contextlib.suppress(TimeoutError):
+        await run(command, timeout=timeout, input=bytes(KEPT))
+    await asyncio.sleep(0.05)
+    gc.collect()
+    assert [record.message for record in caplog.records if record.levelname == "ERROR"] == []
 
 
 async def test_a_deadline_ends_the_program_and_its_children(tmp_path: Path) -> None:

@@ -182,13 +182,13 @@ def three(tmp_path: Path) -> Iterator[tuple[Node, ...]]:
             "mesh": {"tls": "off", "port": each.free_port(), "bind": "127.0.0.1", "secretFile": str(secret)},
         }
     yield made
-    for each in made:
-        _end(each)
+    _end(*made)
 
 
-def _end(node: Node) -> None:
-    if node.process is not None:
-        node.process.kill()
-        node.process.wait(20)
-    node.ports.close()
-    cluster.no_traceback(node.root / "log")
+def _end(*nodes: Node) -> None:
+    for node in nodes:
+        if node.process is not None:
+            node.process.kill()
+            node.process.wait(20)
+        node.ports.close()
+    cluster.no_traceback(*(node.root / "log" for node in nodes))
