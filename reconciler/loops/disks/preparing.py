@@ -32,6 +32,7 @@ from reconciler.planning.disks.preparing import (
     refuse_twice,
     writable_names,
 )
+from reconciler.planning.disks.questions import Past
 from reconciler.planning.disks.shared_pools import require_same
 from reconciler.planning.guests.view import Prepared
 from reconciler.planning.guests.whereabouts import is_file
@@ -109,7 +110,7 @@ class DiskWork:
         if self._all(name, vm):
             await self._quiet.wait(record)
         devices = await given(self._context, name, vm)
-        planned = await self._plans(record, vm)
+        planned = await self._plans(record, vm, runs=runs)
         attachments = [_attachment(item) for item in planned]
         refuse_twice(() if runs else attachments)
         identities = set(self.names(vm, name))
@@ -316,7 +317,10 @@ class DiskWork:
     def _backend(self, pool: str) -> DiskBackend:
         return backend_of(self._context, pool)
 
-    async def _plans(self, record: SpecRecord, vm: VirtualMachineSpec) -> list[_Planned]:
+    async def _plans(
+        self, record: SpecRecord, vm: VirtualMachineSpec, *, runs: bool = False
+    ) -> list[_Planned]:
+        """`runs`: which UEFI variables are meant is asked before the next start, and not now."""
         context = self._context
         found = [await self._plan(record, disk) for disk in vm.disks]
         host, variables = (
@@ -329,23 +333,24 @@ class DiskWork:
             template = facts.secure_nvram_template if secure else facts.nvram_template
             if template:  # otherwise `render` says what is missing, or the controller has none
                 origin = DiskSource(import_path=template)
-                found.append(await self._plan(record, replace(variables[0], source=origin)))
+                found.append(await self._plan(record, replace(variables[0], source=origin), asks=not runs))
         return found
 
-    async def _plan(self, record: SpecRecord, disk: Disk) -> _Planned:
+    async def _plan(self, record: SpecRecord, disk: Disk, *, asks: bool = True) -> _Planned:
         pool, image = self._place(record.metadata.name, disk)
         info = await self._backend(pool).inspect(image, timeout=self._context.deadlines.disk)
         if info is None:
             await self._require_shared(pool)
         template = await self._templates.of(disk) if info is None else None
         places = self._context.views.places(record.metadata.name, record.metadata.uid) or {}
+        place = in_force(disk, places.get(disk.name))
         view = DiskView(
             disk=disk,
             pool=pool,
             image=image,
             uid=record.metadata.uid,
             info=info,
-            past=await past_of(self._context, record, disk, in_force(disk, places.get(disk.name)), info),
+            past=await past_of(self._context, record, disk, place, info) if asks else Past(),
             template=template,
             targets=self._context.views.specs(Kind.BACKUP_TARGET),
         )

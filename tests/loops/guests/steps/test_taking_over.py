@@ -11,7 +11,8 @@ from reconciler.sim.guests.lifecycle import DummyLifecycle
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from tests.loops.disks.test_keeping import upgraded
-from tests.loops.people import ROOT, People, vm
+from tests.loops.disks.test_older_store import edit_while_all_are_off
+from tests.loops.people import ROOT, People, default_pool, pool, vm
 
 pytestmark = pytest.mark.slow
 
@@ -76,6 +77,25 @@ def test_it_holds_again_what_it_held(cluster, edit):
         before, backup = forgotten(people, edit)
         people.put_back(backup)
         assert held(people) == before
+
+
+def test_it_is_taken_over_though_its_next_start_would_ask_about_its_uefi_variables():
+    """Without their record they are looked for in another pool than the one in which the guest has them."""
+    with World(seed=3) as world:
+        people = People(world, UefiCluster)
+        people.save("new", pool("new", "/new"))
+        people.save("cluster", default_pool("new"))
+        people.save("old", vm("old", ROOT.replace("root", "vars")), wait=10.0)
+        people.delete("old", purge=False)
+        backup = world.storage.cluster.backup()
+        people.save("db", vm("db", ROOT, firmware="uefi"), wait=15.0)
+        images = {key for key in held(people) if not key.startswith("name/")}
+        assert len(images) == 2
+        edit_while_all_are_off(people, db=vm("db", ROOT.replace("files", "new"), firmware="uefi"))
+        people.put_back(backup)
+        assert held(people) == images
+        people.delete("db", purge=False)
+        assert people.disks("db") == ()
 
 
 @pytest.mark.parametrize("edit", EDITS)
