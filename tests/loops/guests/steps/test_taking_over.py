@@ -94,8 +94,12 @@ def test_it_is_taken_over_though_its_next_start_would_ask_about_its_uefi_variabl
         edit_while_all_are_off(people, db=vm("db", ROOT.replace("files", "new"), firmware="uefi"))
         people.put_back(backup)
         assert held(people) == images
-        people.delete("db", purge=False)
-        assert people.disks("db") == ()
+        people.save("db", vm("db", ROOT, firmware="uefi", runStrategy="Halted"))
+        people.runs("db")
+        people.save(
+            "db", vm("db", ROOT.replace("root", "data").replace("files", "new"), ROOT, firmware="uefi")
+        )
+        people.says("db", "disk 'nvram' would be the new image new/db.nvram", "files/db.nvram")
 
 
 @pytest.mark.parametrize("edit", EDITS)
