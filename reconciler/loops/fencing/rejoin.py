@@ -114,7 +114,8 @@ class Rejoin:
                 log.warning("node %s was deleted just as it got a VM: it joins again", context.node)
                 context.begin_anew()
             return False
-        another = not self.lost and self._was_another()
+        # Shut out, it reads no newer record: this machine may have been fenced since the one before it.
+        another = not (self.lost or context.shut_out()) and self._was_another()
         empty = not another and await context.empty()
         context.bearing.empty = empty and self._concerned()
         fenced = self.fenced or context.shut_out()

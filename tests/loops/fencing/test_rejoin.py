@@ -13,7 +13,7 @@ from reconciler.loops.store.cache import StoreCache
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer
 from reconciler.resources import keys
-from reconciler.resources.fencing import FenceCause, FenceRecord, ReturnRecord
+from reconciler.resources.fencing import ConfirmedDown, FenceCause, FenceRecord, ReturnRecord
 from reconciler.resources.membership import Applicant, Member
 from reconciler.resources.records import Claim, Session, dump, load
 from reconciler.resources.transactions import Committed, Put, Txn
@@ -41,6 +41,7 @@ class Host:
     session: int = 4
     guests: int = 1
     anew: int = 0
+    shut_out: bool = False
     store: MemoryStore = field(default_factory=lambda: MemoryStore(MemoryCluster()))
 
     async def begin(self) -> Rejoin:
@@ -64,6 +65,7 @@ class Host:
                 bearing=self.bearing,
                 empty=self.empty,
                 begin_anew=self.begin_anew,
+                shut_out=lambda: self.shut_out,
             )
         )
         return self.rejoin
@@ -175,3 +177,24 @@ async def test_a_machine_that_wants_the_name_of_one_that_is_up_is_answered() -> 
     assert load(Member, found[keys.member("r3")].value) == replace(
         member, applicant=replace(asks, answered=2)
     )
+
+
+async def test_a_new_machine_that_is_shut_out_says_when_it_is_empty() -> None:
+    """Its copy of the store still has the fencing of the machine before it, and not its own."""
+    host = Host(session=6)
+    await host.begin()
+    old = replace(
+        FENCE,
+        boot_id="old",
+        machine_id="old",
+        released="then",
+        confirmed=(ConfirmedDown(incident="", boot_id="", by=""),),
+    )
+    await host.put(keys.fence("r3"), dump(old))
+    await host.look()
+    host.shut_out = True
+    await host.look()
+    assert not host.bearing.empty
+    host.guests = 0
+    await host.look()
+    assert host.bearing.empty
