@@ -27,6 +27,7 @@ import stat
 import struct
 import subprocess
 import sys
+import tempfile
 import threading
 import zlib
 from collections import OrderedDict, deque
@@ -413,22 +414,39 @@ def _alone(device: str) -> int:
     return handle
 
 
-class RawFile:
-    """A new file, which stays sparse and has its name after `close`; or a block device."""
+@contextlib.contextmanager
+def new_file(path: str) -> Iterator[str]:
+    """An empty file to fill, its owner's alone. It is called `path` when it is whole and on the disk, or it
+    is gone. No file is replaced, be it one that comes meanwhile."""
+    taken = RestoreError(f"{path} exists already", "remove it, or name another file")
+    if os.path.lexists(path):
+        raise taken
+    folder, name = os.path.split(os.path.realpath(path))
+    try:
+        handle, partial = tempfile.mkstemp(".partial", f"{name}.", folder)
+    except OSError as error:
+        raise RestoreError(f"cannot make {path}: {error.strerror}") from error
+    try:
+        yield partial
+        os.fsync(handle)
+        try:  # a link would do both at once, but exFAT and some NAS have none
+            os.close(os.open(path, os.O_CREAT | os.O_EXCL, 0o600))
+        except FileExistsError:
+            raise taken from None
+        os.rename(partial, path)
+    finally:
+        os.close(handle)
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(partial)
 
-    def __init__(self, path: str, size: int) -> None:
-        self._path = path
-        self._device = os.path.exists(path) and stat.S_ISBLK(os.stat(path).st_mode)
-        if not self._device and os.path.lexists(path):
-            raise RestoreError(f"{path} exists already", "remove it, or name another file")
-        self._partial = path if self._device else f"{path}.partial"
-        if self._device:
-            self._handle = _alone(path)
-            if os.lseek(self._handle, 0, os.SEEK_END) < size:
-                raise RestoreError(f"{path} is smaller than the disk, which has {size} bytes")
-        else:
-            self._handle = os.open(self._partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-            os.truncate(self._handle, size)
+
+class RawFile:
+    """A file that is open for writing: an empty one, which stays sparse, or a block device."""
+
+    def __init__(self, handle: int, size: int) -> None:
+        self._handle, self._device = handle, stat.S_ISBLK(os.fstat(handle).st_mode)
+        if not self._device:
+            os.truncate(handle, size)
 
     def write(self, data: bytes, offset: int) -> None:
         view = memoryview(data)
@@ -441,12 +459,18 @@ class RawFile:
             self.write(_ZEROS[:length], offset)
             offset, length = offset + STRETCH, length - STRETCH
 
-    def close(self) -> None:
-        """It is complete."""
-        os.fsync(self._handle)
-        os.close(self._handle)
-        if not self._device:
-            os.rename(self._partial, self._path)
+
+@contextlib.contextmanager
+def raw_file(path: str, size: int) -> Iterator[RawFile]:
+    """A new file of this size, or the block device of that name."""
+    device = os.path.exists(path) and stat.S_ISBLK(os.stat(path).st_mode)
+    with contextlib.ExitStack() as stack:
+        handle = _alone(path) if device else os.open(stack.enter_context(new_file(path)), os.O_WRONLY)
+        stack.callback(os.close, handle)
+        if device and os.lseek(handle, 0, os.SEEK_END) < size:
+            raise RestoreError(f"{path} is smaller than the disk, which has {size} bytes")
+        yield RawFile(handle, size)
+        os.fsync(handle)
 
 
 def backups(files: Files) -> list[str]:
@@ -489,10 +513,9 @@ def _run(arguments: argparse.Namespace) -> None:
     disk = arguments.disk or names[0]
     size = backup.size(disk)
     backup.check()
-    output = RawFile(arguments.out, size)
     say = sys.stderr.write if sys.stderr.isatty() else len
-    restore(backup, disk, files, output, progress=lambda done: say(f"\r{100 * done // size} %"))
-    output.close()
+    with raw_file(arguments.out, size) as output:
+        restore(backup, disk, files, output, progress=lambda done: say(f"\r{100 * done // size} %"))
     sys.stdout.write(f"{found[-1]}: {disk} is in {arguments.out}\n")
 
 

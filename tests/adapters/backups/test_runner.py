@@ -17,7 +17,7 @@ from reconciler.adapters.backups.reader import MountedReader
 from reconciler.adapters.backups.readme import README
 from reconciler.adapters.backups.runner import ProcessRunner
 from reconciler.adapters.backups.target import MountedTarget
-from reconciler.adapters.backups.vcl_restore import Backup, RawFile, RestoreError
+from reconciler.adapters.backups.vcl_restore import Backup, RestoreError, raw_file
 from reconciler.resources.backups import BackupTargetSpec
 from reconciler.resources.errors import BackupError, BackupStopped, TargetUnavailable
 from reconciler.resources.images import Restored
@@ -116,14 +116,13 @@ class TestProcessRunner(BackupRunnerContract):
         made = await runner.back_up(self.job(1), quietly)
         reader, disk = MountedReader(), Restored(directory=str(self.place), id=made.id, disk="root")
         assert reader.size(disk) == 9 * MIB
-        output = RawFile(str(tmp_path / "new"), 9 * MIB)
-        reader.write(disk, output, lambda share: None, Event())
-        output.close()
+        with raw_file(str(tmp_path / "new"), 9 * MIB) as output:
+            reader.write(disk, output, lambda share: None, Event())
         assert (tmp_path / "new").read_bytes() == self.image.read_bytes()
         stop = Event()
         stop.set()
-        with pytest.raises(BackupStopped):
-            reader.write(disk, RawFile(str(tmp_path / "other"), 9 * MIB), lambda share: None, stop)
+        with pytest.raises(BackupStopped), raw_file(str(tmp_path / "other"), 9 * MIB) as output:
+            reader.write(disk, output, lambda share: None, stop)
         with pytest.raises(BackupError, match="there is no backup web/nothing"):
             reader.size(replace(disk, id="web/nothing"))
 

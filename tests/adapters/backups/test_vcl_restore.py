@@ -111,4 +111,4 @@ def test_a_damaged_block_is_named_and_leaves_no_file_that_looks_whole(place: Pat
     block.write_bytes(content)
     done = run(place, "web1", tmp_path / "out", "--disk", "root")
     assert f"error: {block.relative_to(place)} is damaged" in done.stderr
-    assert not (tmp_path / "out").exists()
+    assert not list(tmp_path.glob("out*"))

@@ -5,8 +5,17 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 
-from reconciler.adapters.backups.vcl_restore import Backup, Files, RawFile, RestoreError, restore
+from reconciler.adapters.backups.vcl_restore import (
+    Backup,
+    Files,
+    RawFile,
+    RestoreError,
+    new_file,
+    raw_file,
+    restore,
+)
 
 Tell = Callable[[float], object]
 
@@ -16,32 +25,24 @@ def to_file(backup: Backup, disk: str, files: Files, path: Path, tell: Tell) -> 
     written over."""
     size = backup.size(disk)
     backup.check()
-    qcow2 = path.suffix == ".qcow2"
-    if qcow2 and path.exists():
-        raise RestoreError(f"{path} is there already", "name a new file")
-    plain = path.with_name(f".{path.name}.raw") if qcow2 else path
-    try:
-        output = RawFile(str(plain), size)
+
+    def fill(output: RawFile) -> None:
         restore(backup, disk, files, output, progress=lambda done: tell(done / max(1, size)))
-        output.close()
-        if qcow2:
-            _convert(plain, path)
-    finally:
-        for left in (f"{plain}.partial", *([str(plain)] if qcow2 else [])):
-            if not path.is_block_device():
-                Path(left).unlink(missing_ok=True)
 
-
-def _convert(raw: Path, path: Path) -> None:
-    """Like a raw file, it is its owner's alone, and has its name when it is whole and on the disk."""
-    partial = Path(f"{path}.partial").absolute()  # qemu-img takes '-a' for an option and 'a:b' for a protocol
-    partial.touch(mode=0o600)
-    try:
+    if path.suffix != ".qcow2":
+        with raw_file(str(path), size) as output:
+            fill(output)
+        return
+    if path.exists():
+        raise RestoreError(f"{path} is there already", "name a new file")
+    with (
+        new_file(str(path)) as partial,
+        NamedTemporaryFile(suffix=".partial", prefix=f"{path.name}.", dir=Path(partial).parent) as raw,
+    ):
+        fill(RawFile(raw.fileno(), size))
         how = ["-f", "raw", "-O", "qcow2", "-t", "writeback"]
-        command = ["qemu-img", "convert", *how, str(raw.absolute()), str(partial)]
+        # Both paths are absolute: qemu-img takes '-a' for an option and 'a:b' for a protocol.
+        command = ["qemu-img", "convert", *how, raw.name, partial]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
             raise RestoreError(f"cannot make {path}: {done.stderr.strip()}")
-        partial.rename(path)
-    finally:
-        partial.unlink(missing_ok=True)

@@ -19,11 +19,11 @@ MIB = 1 << 20
 CONTENT = (b"guest" * 1000).ljust(MIB, b"\0")
 
 
-def restore_to(path: Path) -> None:
+def restore_to(path: Path, content: bytes = CONTENT, tell=lambda share: None) -> None:
     target, disk = SimTarget(), SimDisk(MIB)
-    disk.write(0, CONTENT)
+    disk.write(0, content)
     made = back_up(target, subject(), {"root": disk.snapshot("now")}, effort=ALONE)
-    to_file(Backup(target, f"backups/{made.id}.vcl", Plain()), "root", target, path, lambda share: None)
+    to_file(Backup(target, f"backups/{made.id}.vcl", Plain()), "root", target, path, tell)
 
 
 def run(*words: object) -> str:
@@ -90,3 +90,38 @@ def test_nor_is_one_that_qemu_has_open(device: Path) -> None:
         with pytest.raises(RestoreError, match=f"{device} is in use"):
             restore_to(device)
     assert b"guest" not in device.read_bytes()
+
+
+@pytest.mark.parametrize("name", ["web.raw", "web.qcow2"])
+def test_files_of_like_names_stay(place: Path, name: str) -> None:
+    others = [place / each for each in (f"{name}.partial", f".{name}.raw", f".{name}.raw.partial")]
+    for other in others:
+        other.write_text("mine")
+    restore_to(Path(name))
+    assert [other.read_text() for other in others] == ["mine"] * 3
+
+
+@pytest.mark.parametrize("name", ["web.raw", "web.qcow2"])
+def test_of_two_restores_to_one_name_the_first_to_end_is_there_whole(place: Path, name: str) -> None:
+    def another(share: float) -> None:
+        if not Path(name).exists():
+            restore_to(Path(name))
+
+    with pytest.raises(RestoreError, match=f"{name} exists already"):
+        restore_to(Path(name), b"other" * 2000, another)
+    assert os.listdir(place) == [name]
+    (place / "expected").write_bytes(CONTENT)
+    assert "identical" in run("qemu-img", "compare", name, "expected")
+
+
+@pytest.mark.parametrize("name", ["web.raw", "web.qcow2"])
+def test_a_link_to_nothing_stays(place: Path, name: str) -> None:
+    (place / name).symlink_to("unmounted/web")
+    with pytest.raises(RestoreError, match=f"{name} exists already"):
+        restore_to(Path(name))
+    assert (place / name).is_symlink()
+
+
+def test_a_directory_that_is_not_there_is_named(place: Path) -> None:
+    with pytest.raises(RestoreError, match=r"cannot make none/web\.raw: No such file or directory"):
+        restore_to(Path("none/web.raw"))
