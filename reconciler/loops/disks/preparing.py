@@ -41,7 +41,7 @@ from reconciler.ports.snapshots import SnapshotPool
 from reconciler.resources import keys
 from reconciler.resources.devices import device_key
 from reconciler.resources.domains import AttachedDisk, Definition, StartRequest
-from reconciler.resources.errors import AlreadyExists, DiskInQuestion, ImageInUse, ImageMissing
+from reconciler.resources.errors import AlreadyExists, DiskInQuestion, ImageMissing
 from reconciler.resources.images import CloneOf, Holder, ImageInfo, RbdIdentity, RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
@@ -204,12 +204,16 @@ class DiskWork:
         return await self._backend(pool).identify(info.backing, timeout=self._context.deadlines.disk)
 
     async def is_settled(self, record: SpecRecord, disk: Disk) -> bool:
-        """Whether nobody has to say first which image it is, or to mend the manifest. Raises DiskError."""
-        if self._place(record.metadata.name, disk)[0] not in self._context.pools.all():
+        """Whether its image is there, and nobody has to say first that it is meant. Raises DiskError."""
+        pool, image = self._place(record.metadata.name, disk)
+        if pool not in self._context.pools.all():
+            return False
+        if await self._backend(pool).inspect(image, timeout=self._context.deadlines.disk) is None:
+            await self._require_shared(pool)
             return False
         try:
             await self._plan(record, disk)
-        except (DiskInQuestion, ImageInUse, ImageMissing):
+        except DiskInQuestion:
             return False
         return True
 
@@ -332,11 +336,13 @@ class DiskWork:
             secure = vm.firmware is Firmware.UEFI_SECURE
             template = facts.secure_nvram_template if secure else facts.nvram_template
             if template:  # otherwise `render` says what is missing, or the controller has none
-                origin = DiskSource(import_path=template)
-                found.append(await self._plan(record, replace(variables[0], source=origin), asks=not runs))
+                disk = replace(variables[0], source=DiskSource(import_path=template))
+                found.append(await self._plan(record, disk, variables=True, asks=not runs))
         return found
 
-    async def _plan(self, record: SpecRecord, disk: Disk, *, asks: bool = True) -> _Planned:
+    async def _plan(
+        self, record: SpecRecord, disk: Disk, *, variables: bool = False, asks: bool = True
+    ) -> _Planned:
         pool, image = self._place(record.metadata.name, disk)
         info = await self._backend(pool).inspect(image, timeout=self._context.deadlines.disk)
         if info is None:
@@ -353,6 +359,7 @@ class DiskWork:
             past=await past_of(self._context, record, disk, place, info) if asks else Past(),
             template=template,
             targets=self._context.views.specs(Kind.BACKUP_TARGET),
+            variables=variables,
         )
         return _Planned(disk=disk, pool=pool, image=image, action=plan_disk(view), template=template)
 

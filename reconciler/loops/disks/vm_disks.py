@@ -31,12 +31,11 @@ class NamedImage:
 
 def disks_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> tuple[Disk, ...]:
     """The disks of the VM called `name`, and its UEFI variables where they are kept like one."""
-    variables = nvram_disk(vm, context.pools.seen_by_all(), context.views.cluster_spec().default_pool)
-    if variables is None:
-        return vm.disks
-    record = context.views.spec_record(Kind.VIRTUAL_MACHINE, name)
-    place = context.views.record(keys.place(record.metadata.uid, NVRAM), DiskPlace) if record else None
-    return (*vm.disks, replace(variables, pool=place.pool, image=place.image) if place else variables)
+    views, pools = context.views, context.pools
+    record = views.spec_record(Kind.VIRTUAL_MACHINE, name)
+    place = views.record(keys.place(record.metadata.uid, NVRAM), DiskPlace) if record else None
+    variables = nvram_disk(vm, pools.seen_by_all(), views.cluster_spec().default_pool, place, pools.specs())
+    return vm.disks if variables is None else (*vm.disks, variables)
 
 
 async def images_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> tuple[NamedImage, ...]:

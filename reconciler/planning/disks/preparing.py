@@ -10,11 +10,20 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from reconciler.domainxml.building.machine import sets_up_uefi
-from reconciler.planning.disks.questions import Past, moved, refuse_loss, refuse_return, settle_move
+from reconciler.planning.disks.questions import (
+    ANEW,
+    Past,
+    moved,
+    refuse_loss,
+    refuse_return,
+    settle_move,
+    settle_variables,
+)
 from reconciler.resources.backups import BackupTargetSpec
 from reconciler.resources.errors import ImageInUse, ImageMissing, PoolUnavailable
 from reconciler.resources.images import Blank, CloneOf, Content, CopyOf, ImageInfo, Restored
 from reconciler.resources.infrastructure import ImageSpec
+from reconciler.resources.places import DiskPlace
 from reconciler.resources.quantity import format_bytes
 from reconciler.resources.virtualmachine import BackupSource, Disk, DiskFormat, VirtualMachineSpec
 
@@ -85,7 +94,8 @@ class Attachment:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiskView:
     """One disk as found where the manifest has it. `past`: what is known of it besides; `template`: the
-    resolved `source.image` or `source.clone`; `uid`: the VM's; `targets`: the BackupTargets."""
+    resolved `source.image` or `source.clone`; `uid`: the VM's; `targets`: the BackupTargets; `variables`: it
+    stands for the UEFI variables."""
 
     disk: Disk
     pool: str
@@ -95,13 +105,16 @@ class DiskView:
     past: Past = field(default_factory=Past)
     template: Template | None = None
     targets: Mapping[str, BackupTargetSpec] = field(default_factory=dict)
+    variables: bool = False
 
 
 def plan_disk(view: DiskView) -> DiskAction:
     """What to do about one disk. Raises ImageMissing and DiskInQuestion, with the cure."""
     disk, image, past = view.disk, view.image, view.past
     elsewhere = moved(past, view.pool, image)
-    if elsewhere:
+    if elsewhere and view.variables:
+        settle_variables(view.uid, view.pool, view.info, past)
+    elif elsewhere:
         settle_move(disk, view.pool, image, view.info, past)
     if view.info is not None:
         refuse_return(disk, view.pool, image, past)
@@ -111,7 +124,7 @@ def plan_disk(view: DiskView) -> DiskAction:
         raise ImageMissing(
             f"disk '{disk.name}': image '{image}' was there before ({since}) and is missing now",
             cure="bring it back (a backup, the pool's trash, a mount); vcl never replaces it with a new one. "
-            "If its data may be lost, delete the VM and apply it again",
+            f"If its data may be lost, {ANEW}",
         )
     if past.place is None:
         refuse_loss(disk, view.pool, image, past)
@@ -220,13 +233,24 @@ def template_place(
     return (template.pool or default_pool, template.image or source.image)
 
 
-def nvram_disk(vm: VirtualMachineSpec, shared: Collection[str], default_pool: str) -> Disk | None:
+def nvram_disk(
+    vm: VirtualMachineSpec,
+    shared: Collection[str],
+    default_pool: str,
+    place: DiskPlace | None = None,
+    pools: Collection[str] = (),
+) -> Disk | None:
     """The UEFI variables as a disk beside the first one that the guest may write, when every node sees that
-    one's pool (`shared`): what is kept on a node dies with it. None when the controller keeps them."""
+    one's pool (`shared`): what is kept on a node dies with it. None when the controller keeps them. Those
+    that have a `place` stay there, for as long as it is in one of the `pools`."""
     home = next((pool_of(disk, default_pool) for disk in vm.disks if not disk.read_only), default_pool)
-    if home not in shared or not sets_up_uefi(vm) or any(disk.name == NVRAM for disk in vm.disks):
+    if not sets_up_uefi(vm) or any(disk.name == NVRAM for disk in vm.disks):
         return None
-    return Disk(name=NVRAM, pool=home)
+    if home not in shared and (place is None or place.left):
+        return None
+    if place is None:
+        return Disk(name=NVRAM, pool=home)
+    return Disk(name=NVRAM, pool=place.pool if place.pool in pools else home, image=place.image)
 
 
 NAMES = "name/"

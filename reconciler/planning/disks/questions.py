@@ -14,6 +14,8 @@ from reconciler.resources.places import DiskPlace, where
 from reconciler.resources.records import VolumeRecord
 from reconciler.resources.virtualmachine import Disk
 
+ANEW = "delete the VM and apply it again; with `deletionPolicy: Delete` its other images would go too"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Old:
@@ -78,6 +80,22 @@ def settle_move(disk: Disk, pool: str, image: str, info: ImageInfo | None, past:
         f"disk '{disk.name}' is {place.where}, and the manifest has it in {new}, where there is none",
         cure=f"to go on with the old one, write `pool: {place.pool}, image: {place.image}`; "
         f"{how_to_move(place)}; for an empty disk, write `replaces: {place.where}` alone",
+    )
+
+
+def settle_variables(uid: str, pool: str, info: ImageInfo | None, past: Past) -> None:
+    """The pool of the UEFI variables of the VM `uid` is gone, and they have no line in which to answer.
+    Raises DiskInQuestion unless the image of their name in this pool (`info`) is they, or may be a copy."""
+    place, volume = past.place, past.volume
+    assert place is not None
+    anothers = volume.identity if volume is not None and volume.uid != uid else None
+    if info is not None and (info.identity == place.identity or info.identity != anothers):
+        return
+    raise DiskInQuestion(
+        f"its UEFI variables are {place.where}, and there is no pool '{place.pool}' any more",
+        cure=f"apply the StoragePool '{place.pool}' again, or copy that image to {where(pool, place.image)}"
+        + (", in place of another VM's" if info is not None else "")
+        + f". If they may be lost, {ANEW}",
     )
 
 

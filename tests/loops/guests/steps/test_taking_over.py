@@ -22,6 +22,7 @@ EDITS = {
     "none": vm("db", ROOT, domainXML=OWN),
     "added": vm("db", ROOT, ROOT.replace("root", "data"), domainXML=OWN),
     "cloned": vm("db", ROOT, COPY, domainXML=OWN),
+    "cloned of no pool": vm("db", ROOT, COPY.replace("files, image", "none, image"), domainXML=OWN),
     "grown": vm("db", ROOT.replace("1Gi", "2Gi"), domainXML=OWN),
     "UEFI": vm("db", ROOT, domainXML=OWN, firmware="uefi"),
 }

@@ -1,0 +1,87 @@
+"""No manifest names a VM's UEFI variables; it keeps them all the same while its disks and pools change."""
+
+import pytest
+
+from reconciler.sim.world import World
+from tests.loops.guests.steps.test_taking_over import UefiCluster
+from tests.loops.people import ROOT, People, pool, vm
+
+pytestmark = pytest.mark.slow
+
+OLD, NEW = "/files/db.nvram.raw", "/new/db.nvram.raw"
+IN_NEW = ROOT.replace("files", "new")
+MOVED = IN_NEW.replace("}", ", replaces: files/db.root, source: {clone: {pool: files, image: db.root}}}")
+
+
+@pytest.fixture
+def people():
+    """With `db`, which has run."""
+    with World(seed=3) as world:
+        people = People(world, UefiCluster)
+        people.files.add("/files/old.vars.raw", size=1 << 20)
+        start(people, ROOT)
+        people.runs("db", "/files/db.root.raw", OLD)
+        yield people
+
+
+def start(people, *disks):
+    """Anew, with these."""
+    people.save("db", vm("db", *disks, firmware="uefi", runStrategy="Halted"))
+    people.runs("db")
+    people.save("db", vm("db", *disks, firmware="uefi"))
+
+
+def retire_their_pool(people):
+    people.save("new", pool("new", "/new"))
+    start(people, MOVED)
+    people.runs("db", "/new/db.root.raw", OLD)
+    people.save("files", None, wait=15.0)
+    start(people, IN_NEW)
+
+
+def test_they_are_found_when_their_pool_has_another_name(people):
+    people.save("files", pool("new", "/files"), wait=15.0)
+    start(people, IN_NEW)
+    people.runs("db", "/files/db.root.raw", OLD)
+    people.delete("db")
+    assert OLD not in people.files.files, "they are still the VM's own"
+
+
+def test_they_stay_when_a_disk_of_one_node_comes_first(people):
+    people.save("own", pool("own", "/own", shared=False))
+    start(people, "{name: scratch, size: 1Gi, pool: own}", ROOT)
+    people.runs("db", "/own/db.scratch.raw", "/files/db.root.raw", OLD)
+
+
+def test_when_their_pool_is_gone_a_copy_is_asked_for_and_taken(people):
+    retire_their_pool(people)
+    people.says("db", "its UEFI variables are files/db.nvram", "copy that image to new/db.nvram")
+    assert NEW not in people.files.files
+    people.files.add(NEW, size=1 << 20)
+    people.runs("db", "/new/db.root.raw", NEW)
+
+
+def test_or_their_pool_comes_back(people):
+    retire_their_pool(people)
+    people.says("db", "apply the StoragePool 'files' again")
+    people.save("files", pool("files", "/files"))
+    people.runs("db", "/new/db.root.raw", OLD)
+
+
+def test_or_they_are_given_up_with_the_vm(people):
+    retire_their_pool(people)
+    people.says("db", "delete the VM and apply it again")
+    people.delete("db", purge=False)
+    people.save("db", vm("db", IN_NEW, firmware="uefi"))
+    people.runs("db", "/new/db.root.raw", NEW)
+
+
+def test_those_of_an_earlier_vm_of_its_name_are_no_copy(people):
+    people.save("new", pool("new", "/new"))
+    people.delete("db", purge=False)
+    people.files.add(NEW, size=1 << 20)
+    people.save("db", vm("db", IN_NEW.replace("root", "data"), firmware="uefi"))
+    people.runs("db", "/new/db.data.raw", NEW)
+    people.save("new", None, wait=15.0)
+    start(people, ROOT)
+    people.says("db", "its UEFI variables are new/db.nvram", "files/db.nvram, in place of another VM's")
