@@ -103,7 +103,8 @@ class Definition:
     is to be kept for it, empty when it has what the spec or the host says.
 
     `document` is the controller's own text (libvirt: domain XML). `seed`: contents of files that `create`
-    writes before it starts the domain (cloud-init), name -> text.
+    writes before it starts the domain (cloud-init), name -> text. `variables`: the file in which this node
+    has kept UEFI variables under the VM's name since an earlier start, if they are to be used.
     """
 
     name: str
@@ -114,6 +115,7 @@ class Definition:
     seed: Mapping[str, str] = field(default_factory=dict)
     devices: tuple[str, ...] = ()
     processor: str = ""
+    variables: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

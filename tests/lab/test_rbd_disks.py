@@ -189,6 +189,25 @@ def test_uefi_variables_are_kept_in_the_pool(images: Images, ceph_node: Any) -> 
     assert node.vcl("stop", "efi", "--force", "--wait").returncode == 0
 
 
+@pytest.mark.linux
+def test_uefi_variables_of_the_node_come_along_with_a_disk(images: Images, ceph_node: Any) -> None:
+    node, uefi = ceph_node, {"firmware": "uefi", "memory": "256Mi"}
+    node.save("moved", **uefi, disks=[{"name": "data", "size": "1Mi"}])
+    node.until_phase("moved", "Running")
+    assert node.vcl("stop", "moved", "--force", "--wait").returncode == 0
+    (variables,) = node.state.rglob("nvram/moved.fd")
+    with variables.open("r+b") as file:
+        file.seek(-16, 2)  # which the firmware leaves alone until its store is full
+        file.write(b"an entry to boot")
+    move = {"replaces": "default/moved.data", "source": {"clone": {"pool": "default", "image": "moved.data"}}}
+    node.save("moved", **uefi, disks=[{"name": "data", "pool": "ceph", **move}])
+    assert node.vcl("start", "moved", "--wait").returncode == 0
+    node.until_printed("moved", "vcl-guest: booted moved")
+    assert node.vcl("stop", "moved", "--force", "--wait").returncode == 0
+    with rbd.Image(images.context, "moved.nvram", read_only=True) as image:
+        assert image.read(image.size() - 16, 16) == b"an entry to boot"
+
+
 def test_a_lock_that_a_person_left_is_shown_and_broken_when_a_person_says_so(
     images: Images, ceph_node: Any, private_ceph: Any
 ) -> None:

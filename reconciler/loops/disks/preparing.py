@@ -18,6 +18,7 @@ from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.devices import given
 from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.preparing import (
+    NVRAM,
     Attachment,
     DiskAction,
     DiskView,
@@ -336,9 +337,20 @@ class DiskWork:
             secure = vm.firmware is Firmware.UEFI_SECURE
             template = facts.secure_nvram_template if secure else facts.nvram_template
             if template:  # otherwise `render` says what is missing, or the controller has none
-                disk = replace(variables[0], source=DiskSource(import_path=template))
+                origin = template if runs else await self._kept_variables(record, vm) or template
+                disk = replace(variables[0], source=DiskSource(import_path=origin))
                 found.append(await self._plan(record, disk, variables=True, asks=not runs))
         return found
+
+    async def _kept_variables(self, record: SpecRecord, vm: VirtualMachineSpec) -> str:
+        """The file of this node with the UEFI variables that the VM has run with; empty when they are an
+        image already, or when it may be of another VM of this name, or for another firmware."""
+        views, meta = self._context.views, record.metadata
+        place = (views.places(meta.name, meta.uid) or {}).get(NVRAM)
+        before = views.started_with(meta.name, meta.uid)
+        if (place is not None and place.identity) or before is None or before.firmware is not vm.firmware:
+            return ""
+        return (await self.definition(record, vm)).variables
 
     async def _plan(
         self, record: SpecRecord, disk: Disk, *, variables: bool = False, asks: bool = True

@@ -1,7 +1,10 @@
 """No manifest names a VM's UEFI variables; it keeps them all the same while its disks and pools change."""
 
+from dataclasses import replace
+
 import pytest
 
+from reconciler.sim.guests.lifecycle import DummyLifecycle
 from reconciler.sim.world import World
 from tests.loops.guests.steps.test_taking_over import UefiCluster
 from tests.loops.people import ROOT, People, pool, vm
@@ -51,6 +54,36 @@ def test_they_stay_when_a_disk_of_one_node_comes_first(people):
     people.save("own", pool("own", "/own", shared=False))
     start(people, "{name: scratch, size: 1Gi, pool: own}", ROOT)
     people.runs("db", "/own/db.scratch.raw", "/files/db.root.raw", OLD)
+
+
+class Keeping(DummyLifecycle):
+    """Each node has variables of the VM from some earlier start."""
+
+    async def render(self, request, *, timeout):
+        return replace(await super().render(request, timeout=timeout), variables="/files/kept.fd")
+
+
+class KeepingCluster(UefiCluster):
+    def _controller(self, ports, host):
+        controller = super()._controller(ports, host)
+        controller.lifecycle = Keeping(host.hypervisor)
+        return controller
+
+
+@pytest.mark.parametrize(("firmware", "size"), [("uefi", 2 << 20), ("uefi-secure", 1 << 20), (None, 1 << 20)])
+def test_those_of_a_node_come_into_a_shared_pool_if_the_vm_has_run_with_them(firmware, size):
+    with World(seed=3) as world:
+        people = People(world, KeepingCluster)
+        people.files.add("/files/old.vars.raw", size=1 << 20)
+        people.files.add("/files/kept.fd", size=2 << 20)
+        people.save("own", pool("own", "/own", shared=False))
+        scratch = "{name: scratch, size: 1Gi, pool: own}"
+        if firmware:
+            people.save("db", vm("db", scratch, firmware=firmware))
+            people.runs("db", "/own/db.scratch.raw")
+        start(people, ROOT, scratch)
+        people.runs("db", "/files/db.root.raw", "/own/db.scratch.raw", OLD)
+        assert people.files.get(OLD).size == size
 
 
 def test_when_their_pool_is_gone_a_copy_is_asked_for_and_taken(people):

@@ -84,6 +84,7 @@ class Lifecycle:
         try:
             kept = request.nvram or self.files.variables(request.name)
             made = build(replace(request, processor=cpu, nvram=kept), profile, self.files.paths(request.name))
+            made = replace(made, variables=kept.path if kept and not request.nvram else "")
             return replace(made, processor=request.processor or cpu)  # less, as a rule, for one run only
         except StartFailed as error:
             message = f"cannot define {request.name}: {error.message}"
