@@ -70,7 +70,7 @@ def gather(
             broken.append(name)
             continue
         disks = tuple(_disk(image, part) for image, part in parts)
-        there = {disk.image for disk in disks}
+        there = {_as_noted(image, said, notes.get(part.note) == said) for image, part in parts}
         whole.append(
             VmSnapshot(
                 name=name,
@@ -84,6 +84,13 @@ def gather(
             )
         )
     return Gathered(whole=tuple(sorted(whole, key=lambda each: each.taken)), broken=tuple(broken))
+
+
+def _as_noted(image: VmImage, said: SnapshotNote, carries: bool) -> str:
+    """What the note calls the image: its pool may have had another name then. `carries`: it has this note."""
+    now, then = where(image.pool, image.image), said.disks.get(image.disk, "")
+    renamed = carries and now not in said.disks.values() and then.partition("/")[2] == image.image
+    return then if renamed else now
 
 
 def _disk(image: VmImage, part: ImageSnapshot) -> SnapshotDisk:

@@ -41,3 +41,21 @@ def test_a_disk_that_the_vm_has_no_more_is_named() -> None:
     notes = {"1": note("2026-12-01T00:00:00Z", root="ceph/web.root", data="ceph/old.data")}
     (found,) = gather([(ROOT, [part("a", "1")]), (DATA, [])], notes).whole
     assert found.missing == ("data",)
+
+
+def test_an_image_is_the_same_when_its_pool_has_another_name() -> None:
+    notes = {"1": note("2026-12-01T00:00:00Z", root="old/web.root", data="old/web.data")}
+    (found,) = gather([(ROOT, [part("a", "1")]), (DATA, [part("a", "1")])], notes).whole
+    assert found.missing == ()
+
+
+def test_but_not_one_of_that_name_whose_snapshot_is_another() -> None:
+    notes = {"1": note("2026-12-01T00:00:00Z", root="old/web.root", data="old/web.data")}
+    (found,) = gather([(ROOT, [part("a", "1")]), (DATA, [part("a", "2")])], notes).whole
+    assert found.missing == ("data",)
+
+
+def test_nor_does_one_image_stand_for_two_of_its_name() -> None:
+    notes = {"1": note("2026-12-01T00:00:00Z", first="ceph/web.data", data="other/web.data")}
+    (found,) = gather([(DATA, [part("a", "1")])], notes).whole
+    assert found.missing == ("data",)
