@@ -18,6 +18,7 @@ from reconciler.loops.backups.overdue import OverdueWatch
 from reconciler.loops.backups.scheduled import ScheduledBackups
 from reconciler.loops.disks.access.unlocking import DiskLocks
 from reconciler.loops.disks.keeping import DiskKeeping
+from reconciler.loops.disks.own_pools import OwnPools
 from reconciler.loops.fencing.confirmations import Confirmations
 from reconciler.loops.fencing.isolation import Hold, Isolation, IsolationContext
 from reconciler.loops.fencing.osds import OsdContext, OsdWatch
@@ -79,6 +80,7 @@ class Node:
     backups: BackupDesk
     schedules: tuple[Schedules, Schedules]
     disks: DiskKeeping
+    own_pools: OwnPools
     adoptions: Adoptions
     agent: Agent
     reporter: NodeReporter
@@ -122,6 +124,7 @@ class Node:
             found["departure"] = self.departure.run
             found["locks"] = self.locks.run
             found["disks"] = self.disks.run
+            found["own pools"] = self.own_pools.run
             found["snapshots"] = self.snapshots.run
             found["snapshot schedules"] = self.schedules[0].run
             found["backup schedules"] = self.schedules[1].run
@@ -251,6 +254,7 @@ def assemble(
             Schedules(context, ScheduledBackups(context, backups)),
         ),
         disks=DiskKeeping(context),
+        own_pools=OwnPools(context),
         adoptions=Adoptions(context, manifests),
         agent=agent,
         reporter=NodeReporter(context, agent, ports.facts),

@@ -12,6 +12,7 @@ volume/POOL/IMAGE               that an image was created once, and its id     t
 place/UID/DISK                  which image a VM's disk is, as long as it lives the owning node
 tpm/UID                         the state of a VM's TPM, as long as it lives   the owning node
 base/KEY                        which images are built on one                  the owning node
+own/NODE                        images without a record in its own pools       the node
 text/PATH@NUMBER                a text that a manifest file had before         manifest sync
 inventory/NODE                  what runs on the node                          the node
 member/NODE                     that the node belongs to the cluster           the node
@@ -71,6 +72,7 @@ VOLUMES = "volume/"
 PLACES = "place/"
 TPMS = "tpm/"
 BASES = "base/"
+OWN_IMAGES = "own/"
 TEXTS = "text/"
 INVENTORIES = "inventory/"
 MEMBERS = "member/"
@@ -135,6 +137,10 @@ def backup(vm: str) -> str:
 
 def volume(pool: str, image: str) -> str:
     return f"{VOLUMES}{pool}/{quote(image, safe='')}"
+
+
+def own_images(node: str) -> str:
+    return f"{OWN_IMAGES}{node}"
 
 
 def places(uid: str) -> str:

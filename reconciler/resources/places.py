@@ -1,8 +1,9 @@
-"""Where the disks of VMs are, by record (SAFETY rules 21 and 23): the values of `place/` and `base/` keys."""
+"""Where the disks of VMs are, by record (SAFETY rules 21 and 23): `place/`, `base/` and `own/` keys."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 
 def where(pool: str, image: str) -> str:
@@ -62,3 +63,12 @@ class BaseRecord:
     """What is built on an image: while this record is there, nobody writes to the image."""
 
     clones: tuple[Built, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OwnImages:
+    """Of the images that VMs are to start on and no record knows, by POOL/IMAGE: whether a node has one in a
+    pool of its own. `session`: of the daemon that has looked."""
+
+    session: int
+    images: Mapping[str, bool] = field(default_factory=dict)

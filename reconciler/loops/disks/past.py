@@ -7,6 +7,7 @@ import logging
 from collections.abc import Iterable, Set
 from dataclasses import replace
 
+from reconciler.loops.disks.own_pools import on_other_nodes, refuse_second_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import NVRAM, pool_of
 from reconciler.planning.disks.questions import Old, Past, moved
@@ -42,7 +43,9 @@ async def past_of(
     vm = context.views.vm(record.metadata.name)
     if disk.name == NVRAM and vm is not None and any(each.replaces for each in vm.disks):
         return Past(volume=None if volume is not None and volume.trashed else volume)  # answered with that
+    refuse_second_of(context, record.metadata.name, disk, pool, image)
     others = [*await _under_other_names(context, record, disk), *await _in_other_pools(context, pool, image)]
+    others += on_other_nodes(context, pool, image)
     if volume is None or not volume.trashed:
         others += _purged(context, image)
     return Past(volume=volume, others=tuple(dict.fromkeys(others)))

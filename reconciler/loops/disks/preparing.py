@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from reconciler.loops.disks.identities import identity_of, with_former
 from reconciler.loops.disks.image_holders import refuse_own, refuse_source, refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
+from reconciler.loops.disks.own_pools import Answers
 from reconciler.loops.disks.past import past_of
 from reconciler.loops.disks.quiet import Quiet
 from reconciler.loops.disks.records import DiskRecords, Placing
@@ -97,6 +98,7 @@ class DiskWork:
         self._context = context
         self.records = DiskRecords(context)
         self._quiet = Quiet(context)
+        self._answers = Answers(context)
         self._templates = Templates(context)
 
     async def look(self, record: SpecRecord, vm: VirtualMachineSpec, *, runs: bool = False) -> Look:
@@ -359,6 +361,8 @@ class DiskWork:
         info = await self._backend(pool).inspect(image, timeout=self._context.deadlines.disk)
         if info is None:
             await self._require_shared(pool)
+        if info is None and not variables:
+            await self._answers.wait(record.metadata.name)
         template = await self._templates.of(disk) if info is None else None
         places = self._context.views.places(record.metadata.name, record.metadata.uid) or {}
         place = in_force(disk, places.get(disk.name))

@@ -71,6 +71,7 @@ _RELEVANT = (
     keys.MIGRATIONS,
     keys.REBALANCE,
     keys.INVENTORIES,
+    keys.OWN_IMAGES,
     LEARNT,
 )
 _OF_ONE_VM = (

@@ -9,8 +9,8 @@ from dataclasses import replace
 from types import MappingProxyType
 
 from reconciler.domainxml.changing.movable import tie
+from reconciler.loops.store.homes import homes_of
 from reconciler.loops.store.views import Views
-from reconciler.planning.disks.preparing import pool_of
 from reconciler.planning.migration.turns import SCHEMA, TOO_OLD
 from reconciler.planning.placement.capacity import node_view
 from reconciler.planning.placement.desired import desired, purges, runs
@@ -25,7 +25,7 @@ from reconciler.resources.errors import InvalidInput
 from reconciler.resources.infrastructure import NodeSpec
 from reconciler.resources.kinds import Kind
 from reconciler.resources.migrations import ENDED, MigrationPhase, MigrationRecord, MigrationSide
-from reconciler.resources.records import Claim, Session, SpecRecord, VolumeRecord
+from reconciler.resources.records import Claim, Session, SpecRecord
 from reconciler.resources.status import NodeMasterStatus, NodeStatus
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
@@ -79,7 +79,7 @@ def records_of(
     migrations: Mapping[str, MigrationRecord] | None = None,
 ) -> VmRecords:
     """What a VM with this spec, which may be one that is not in the store (yet), is decided from."""
-    homes = _homes(views, record.metadata.name, vm)
+    homes = homes_of(views, record.metadata.name, vm)
     cannot = cannot_migrate(views, record.metadata.name, vm)
     known = migrations if migrations is not None else migrations_by_vm(views)
     last = known.get(record.metadata.name)
@@ -138,7 +138,7 @@ def cannot_migrate(
 ) -> str:
     """Why a VM cannot be migrated live at all, or nothing. `able`: the controllers of its node that can, when
     that is not to be read from what the node reports."""
-    claim, homes = views.claim(name), _homes(views, name, vm)
+    claim, homes = views.claim(name), homes_of(views, name, vm)
     if views.schema() < SCHEMA:
         return TOO_OLD
     if homes:
@@ -201,16 +201,6 @@ def ended_migrations(views: Views) -> list[MigrationRecord]:
 
 def _revision(views: Views, record: MigrationRecord) -> int:
     return views.cache.revision_of(keys.migration(record.id))
-
-
-def _homes(views: Views, name: str, vm: VirtualMachineSpec) -> tuple[str, ...]:
-    """The nodes whose own pools hold one of its images."""
-    default = views.cluster_spec().default_pool
-    volumes = (
-        views.record(keys.volume(pool_of(disk, default), disk.image_name(name)), VolumeRecord)
-        for disk in vm.disks
-    )
-    return tuple(sorted({volume.node for volume in volumes if volume is not None and volume.node}))
 
 
 Edited = Mapping[str, tuple[NodeSpec, Mapping[str, str]]]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 
 from reconciler.loops.store.views import Views
 from reconciler.planning.guests.known_nodes import NODE_KEYS, known_nodes
@@ -102,6 +103,13 @@ class Whereabouts:
         claim, record = self._views.claim(name), self._views.spec_record(Kind.VIRTUAL_MACHINE, name)
         begun = bool((claim and claim.node) or (record and record.metadata.deletion_timestamp))
         return unseen(name, identities, revision, self.nodes_now(), self._shared(), begun=begun)
+
+    def never_heard(self, name: str) -> tuple[str, ...]:
+        """Who may have had that VM before the store was accepted, and has said nothing since, be it off."""
+        nodes = self.nodes()
+        if nodes.learning is None or name not in nodes.learning.vms:
+            return ()
+        return unheard(replace(nodes, down=frozenset()))
 
     def anywhere(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM that no record gives to anybody may run all the same, on whatever node; empty when it is

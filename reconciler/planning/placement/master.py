@@ -190,6 +190,8 @@ def _unbound_for(records: VmRecords, deserted: Mapping[str, str]) -> str | None:
         return records.desired.reason
     if why := deserted.get(records.binding.node):
         return why
+    if records.homes and records.binding.node not in records.homes:
+        return f"a disk image is on {' and '.join(records.homes)} only"
     return f"node {records.binding.node} was deleted" if records.home_deleted else None
 
 

@@ -1,0 +1,165 @@
+"""A VM goes to the node whose own pool has its image, also when no record knows of that (SAFETY rule 21)."""
+
+import pytest
+
+from reconciler.loops.disks.own_pools import PATIENCE, OwnPools
+from reconciler.planning.guests.intents import Verb
+from reconciler.resources import keys
+from reconciler.resources.places import OwnImages
+from reconciler.resources.records import load
+from reconciler.sim.people.technicians import confirm_down
+from reconciler.sim.scenarios.verbs import ask_of_vm
+from reconciler.sim.world import World
+from tests.loops.people import ROOT, People, pool, vm
+
+pytestmark = pytest.mark.slow
+
+HOSTS = ("r1", "r2", "r3")
+OWN, FILE = ROOT.replace("files", "own"), "/own/db.root.raw"
+COPY = "{name: root, pool: own, source: {clone: {pool: own, image: golden}}}"
+
+
+@pytest.fixture
+def people():
+    with World(seed=3) as world:
+        people = People(world)
+        people.save("own", pool("own", "/own", shared=False))
+        labelled = "apiVersion: vcl/v1\nkind: Node\nmetadata: {name: %s, labels: {at: %s}}\nspec: {}\n"
+        people.save("nodes", "---\n".join(labelled % (host, host) for host in HOSTS))
+        yield people
+
+
+def having(people, path=FILE):
+    return [name for name, host in people.cluster.hosts.items() if path in host.files.files]
+
+
+def put(people, *hosts, path=FILE):
+    for host in hosts:
+        people.cluster.hosts[host].files.add(path, size=1 << 30)
+
+
+def has_run_on(people, host):
+    """And is off, with nothing in its manifest that tells where."""
+    people.save("db", vm("db", OWN, nodeSelector=f"{{at: {host}}}"))
+    people.runs("db", FILE)
+    people.save("db", vm("db", OWN, runStrategy="Halted"), wait=10.0)
+
+
+def runs_on(people, host, path=FILE):
+    """At its first try."""
+    people.runs("db", path)
+    assert people.home("db") == host
+    assert not [told for told in people.events("db") if "disk 'root'" in told]
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_after_an_older_store_it_starts_where_its_image_is(people, host):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, host)
+    people.put_back(backup)
+    people.save("db", vm("db", OWN))
+    runs_on(people, host)
+    assert having(people) == [host]
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_and_where_a_person_has_just_put_it(people, host):
+    put(people, host)
+    people.save("db", vm("db", OWN))
+    runs_on(people, host)
+    assert having(people) == [host]
+    people.world.run_for(20.0)
+    assert load(OwnImages, people.stored(keys.own_images(host))).images == {}, "it has a record by now"
+
+
+def test_it_waits_for_that_node_without_being_bound_again_and_again(people):
+    put(people, "r2")
+    people.save("db", vm("db", OWN, nodeSelector="{at: r1}"), wait=5.0)
+    words = [keys.own_images(host) for host in HOSTS]
+    said = people.world.storage.cluster.get(words)
+    people.world.run_for(60.0)
+    assert people.world.storage.cluster.get(words) == said
+    assert people.stored(keys.binding("db")) is None
+    assert b"r1: a disk image is on r2 only" in people.stored("status/master/VirtualMachine/db")
+
+
+@pytest.mark.parametrize(("answer", "host"), [("{at: r3}", "r3"), ("{at: r1}", "r1")])
+def test_of_several_a_person_says_which_is_meant(people, answer, host):
+    people.save("db", vm("db", OWN, nodeSelector="{at: r1}", runStrategy="Halted"))
+    put(people, "r2", "r3")
+    people.save("db", vm("db", OWN, nodeSelector="{at: r1}"))
+    people.says("db", "one of that name is on r2 and on r3", "`nodeSelector`", "`replaces: own/db.root`")
+    disk = OWN.replace("}", ", replaces: own/db.root}") if host == "r1" else OWN
+    people.save("db", vm("db", disk, nodeSelector=answer))
+    people.runs("db", FILE)
+    assert people.home("db") == host
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_one_that_is_to_be_in_a_shared_pool_is_asked_about_on_any_node(people, host):
+    put(people, host)
+    people.save("db", vm("db", ROOT))
+    people.says("db", "would be the new image files/db.root", "its data may be in own/db.root")
+    people.save("db", vm("db", OWN))
+    people.runs("db", FILE)
+    assert having(people) == [host]
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_a_disk_is_moved_where_it_is(people, host):
+    has_run_on(people, host)
+    move = ", replaces: own/db.root, source: {clone: {pool: own, image: db.root}}}"
+    people.save("db", vm("db", ROOT.replace("}", move)))
+    runs_on(people, host, "/files/db.root.raw")
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_it_is_found_when_its_pool_has_another_name(people, host):
+    has_run_on(people, host)
+    people.save("own", pool("new", "/own", shared=False))
+    people.save("db", vm("db", OWN.replace("own", "new")))
+    runs_on(people, host)
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_a_source_that_all_nodes_have_takes_it_nowhere(people, host):
+    put(people, *HOSTS, path="/own/golden.raw")
+    people.save("db", vm("db", COPY, nodeSelector=f"{{at: {host}}}"))
+    runs_on(people, host)
+    assert not [told for told in people.events("db") if "a disk image is on" in told]
+
+
+def test_a_host_that_was_not_heard_since_an_older_store_may_have_it_though_it_is_off(people):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.world.node("r3").power_off()
+    people.put_back(backup, but="r3")
+    confirm_down(people.cluster, "r1", "r3")
+    people.save("db", vm("db", OWN))
+    people.says("db", "one of that name may be on r3, not heard since")
+    people.cluster.hosts["r3"].accepts = True
+    people.world.node("r3").power_on()
+    people.world.run_for(30.0)
+    ask_of_vm(people.cluster, "r1", Verb.RETRY, "db")
+    people.runs("db", FILE)
+    assert having(people) == ["r3"]
+
+
+def test_a_host_that_is_merely_off_keeps_no_new_vm_from_starting(people):
+    people.world.node("r3").power_off()
+    people.world.run_for(20.0)
+    people.save("db", vm("db", OWN), wait=PATIENCE / 2)
+    assert people.disks("db") == (FILE,)
+
+
+def test_nor_does_an_older_release_which_is_waited_for_once(people, monkeypatch):
+    step = OwnPools.step
+
+    async def but_on_r2(self):
+        if self._context.node != "r2":
+            await step(self)
+
+    monkeypatch.setattr(OwnPools, "step", but_on_r2)
+    people.save("db", vm("db", OWN, nodeSelector="{at: r1}"), wait=PATIENCE + 4.0)
+    people.save("web", vm("web", OWN, nodeSelector="{at: r1}"), wait=4.0)
+    assert (people.disks("db"), people.disks("web")) == ((FILE,), ("/own/web.root.raw",))
