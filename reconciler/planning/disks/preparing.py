@@ -120,7 +120,14 @@ def plan_disk(view: DiskView) -> DiskAction:
         refuse_return(disk, view.pool, image, past)
         return _existing(disk, view.info)
     since = "" if elsewhere else _made_before(view)
-    if since:
+    if since and disk.read_only and past.place is not None and past.place.node and past.volume is None:
+        if not (disk.iso and past.place.iso):  # which is nobody's data, and is copied again
+            raise ImageMissing(
+                f"disk '{disk.name}': image '{image}' is not on this node",
+                cure=f"each node has a pool '{view.pool}' of its own: "
+                "put it into this one too, or take the disk out of the manifest",
+            )
+    elif since:
         raise ImageMissing(
             f"disk '{disk.name}': image '{image}' was there before ({since}) and is missing now",
             cure="bring it back (a backup, the pool's trash, a mount); vcl never replaces it with a new one. "

@@ -1,5 +1,7 @@
 """A VM goes to the node whose own pool has its image, also when no record knows of that (SAFETY rule 21)."""
 
+from functools import partial
+
 import pytest
 
 from reconciler.loops.disks.own_pools import PATIENCE, OwnPools
@@ -9,7 +11,9 @@ from reconciler.resources.places import OwnImages
 from reconciler.resources.records import load
 from reconciler.sim.people.technicians import confirm_down
 from reconciler.sim.scenarios.verbs import ask_of_vm
+from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
+from reconciler.testing.confirming import manual_fencer
 from tests.loops.people import ROOT, People, pool, vm
 
 pytestmark = pytest.mark.slow
@@ -22,7 +26,7 @@ COPY = "{name: root, pool: own, source: {clone: {pool: own, image: golden}}}"
 @pytest.fixture
 def people():
     with World(seed=3) as world:
-        people = People(world)
+        people = People(world, partial(SimCluster, fencers=lambda ports: (manual_fencer(ports),)))
         people.save("own", pool("own", "/own", shared=False))
         labelled = "apiVersion: vcl/v1\nkind: Node\nmetadata: {name: %s, labels: {at: %s}}\nspec: {}\n"
         people.save("nodes", "---\n".join(labelled % (host, host) for host in HOSTS))
@@ -135,6 +139,7 @@ def test_a_host_that_was_not_heard_since_an_older_store_may_have_it_though_it_is
     people.world.node("r3").power_off()
     people.put_back(backup, but="r3")
     confirm_down(people.cluster, "r1", "r3")
+    people.world.run_for(20.0)
     people.save("db", vm("db", OWN))
     people.says("db", "one of that name may be on r3, not heard since")
     people.cluster.hosts["r3"].accepts = True
@@ -163,3 +168,27 @@ def test_nor_does_an_older_release_which_is_waited_for_once(people, monkeypatch)
     people.save("db", vm("db", OWN, nodeSelector="{at: r1}"), wait=PATIENCE + 4.0)
     people.save("web", vm("web", OWN, nodeSelector="{at: r1}"), wait=4.0)
     assert (people.disks("db"), people.disks("web")) == ((FILE,), ("/own/web.root.raw",))
+
+
+def goes_elsewhere_with(people, cd):
+    people.save("db", vm("db", ROOT, cd, nodeSelector="{at: r1}"))
+    people.runs("db", "/files/db.root.raw")
+    people.save("db", vm("db", ROOT, cd, nodeSelector="{at: r2}"))
+    people.power_cut("db")
+
+
+def test_the_copy_of_a_cd_is_made_on_each_node_that_the_vm_comes_to(people):
+    put(people, *HOSTS, path="/srv/gentoo.iso")
+    goes_elsewhere_with(
+        people, "{name: cd, pool: own, bus: sata, readOnly: true, source: {import: /srv/gentoo.iso}}"
+    )
+    runs_on(people, "r2", "/files/db.root.raw")
+    assert having(people, "/own/db.cd.raw") == ["r1", "r2"]
+
+
+def test_another_read_only_image_is_asked_for(people):
+    put(people, "r1", path="/own/tools.raw")
+    goes_elsewhere_with(people, "{name: tools, pool: own, readOnly: true, image: tools, size: 1Gi}")
+    people.says("db", "each node has a pool 'own' of its own", "take the disk out")
+    put(people, "r2", path="/own/tools.raw")
+    people.runs("db", "/files/db.root.raw")
