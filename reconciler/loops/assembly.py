@@ -17,8 +17,8 @@ from reconciler.loops.backups.desk import BackupDesk
 from reconciler.loops.backups.overdue import OverdueWatch
 from reconciler.loops.backups.scheduled import ScheduledBackups
 from reconciler.loops.disks.access.unlocking import DiskLocks
+from reconciler.loops.disks.asking.own_pools import OwnPools
 from reconciler.loops.disks.keeping import DiskKeeping
-from reconciler.loops.disks.own_pools import OwnPools
 from reconciler.loops.fencing.confirmations import Confirmations
 from reconciler.loops.fencing.isolation import Hold, Isolation, IsolationContext
 from reconciler.loops.fencing.osds import OsdContext, OsdWatch

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from reconciler.loops.disks.asking.past import look
 from reconciler.loops.disks.identities import files_of_pools, identity_of
-from reconciler.loops.disks.past import look
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import Template
 from reconciler.planning.disks.purging import clones_of

@@ -6,12 +6,12 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
+from reconciler.loops.disks.asking.own_pools import Answers
+from reconciler.loops.disks.asking.past import past_of
+from reconciler.loops.disks.asking.quiet import Quiet
 from reconciler.loops.disks.identities import identity_of, with_former
 from reconciler.loops.disks.image_holders import refuse_own, refuse_source, refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
-from reconciler.loops.disks.own_pools import Answers
-from reconciler.loops.disks.past import past_of
-from reconciler.loops.disks.quiet import Quiet
 from reconciler.loops.disks.records import DiskRecords, Placing
 from reconciler.loops.disks.templates import Templates, backend_of
 from reconciler.loops.disks.vm_disks import disks_of, written_by_xml

@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
+from reconciler.loops.disks.asking.past import look
 from reconciler.loops.disks.identities import with_former
 from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
-from reconciler.loops.disks.past import look
 from reconciler.loops.disks.records import may_be_anothers
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext

@@ -7,8 +7,8 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from reconciler.loops.disks.asking.past import look
 from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
-from reconciler.loops.disks.past import look
 from reconciler.loops.disks.vm_disks import images_of, own_network_disks
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.snapshots.gathering import Gathered, VmImage, VmSnapshot, gather

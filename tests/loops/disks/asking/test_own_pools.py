@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from reconciler.loops.disks.own_pools import PATIENCE, OwnPools
+from reconciler.loops.disks.asking.own_pools import PATIENCE, OwnPools
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.places import OwnImages

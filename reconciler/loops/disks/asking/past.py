@@ -7,7 +7,7 @@ import logging
 from collections.abc import Iterable, Set
 from dataclasses import replace
 
-from reconciler.loops.disks.own_pools import on_other_nodes, refuse_second_of
+from reconciler.loops.disks.asking.own_pools import on_other_nodes, refuse_second_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import NVRAM, pool_of
 from reconciler.planning.disks.questions import Old, Past, moved
