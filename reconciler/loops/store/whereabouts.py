@@ -105,11 +105,12 @@ class Whereabouts:
         return unseen(name, identities, revision, self.nodes_now(), self._shared(), begun=begun)
 
     def never_heard(self, name: str) -> tuple[str, ...]:
-        """Who may have had that VM before the store was accepted, and has said nothing since, be it off."""
+        """Who may have had that VM before the store was accepted, has said nothing since, and is not waited
+        for (`unseen`), since it is proven to be off."""
         nodes = self.nodes()
         if nodes.learning is None or name not in nodes.learning.vms:
             return ()
-        return unheard(replace(nodes, down=frozenset()))
+        return tuple(node for node in unheard(replace(nodes, down=frozenset())) if node not in unheard(nodes))
 
     def anywhere(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM that no record gives to anybody may run all the same, on whatever node; empty when it is
