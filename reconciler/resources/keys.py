@@ -139,6 +139,12 @@ def volume(pool: str, image: str) -> str:
     return f"{VOLUMES}{pool}/{quote(image, safe='')}"
 
 
+def volume_place(key: str) -> tuple[str, str]:
+    """The pool and the image of a `volume/` key."""
+    pool, _, image = key.removeprefix(VOLUMES).partition("/")
+    return pool, unquote(image)
+
+
 def own_images(node: str) -> str:
     return f"{OWN_IMAGES}{node}"
 

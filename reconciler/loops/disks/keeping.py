@@ -11,13 +11,14 @@ import logging
 from collections.abc import Mapping
 from typing import TypeVar
 
+from reconciler.loops.disks.asking.past import look
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.writer import conflicts
-from reconciler.planning.disks.keeping import DiskFacts, Tidy, tidy, without_place
+from reconciler.planning.disks.keeping import DiskFacts, Tidy, kept_on, tidy, without_place
 from reconciler.ports.disks import TrashPool
 from reconciler.resources import keys
-from reconciler.resources.errors import StoreError, VclError
+from reconciler.resources.errors import DiskError, StoreError, VclError
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import BaseRecord, Built, DiskPlace
 from reconciler.resources.records import SpecRecord, VolumeRecord, dump
@@ -63,6 +64,8 @@ class DiskKeeping:
         if self._is_master:
             await self._write(found)
         await self._forget(found)
+        for key in kept_on(self._context.node, facts):
+            await self._forget_image(key, facts.volumes[key])
 
     def _facts(self) -> DiskFacts:
         views = self._context.views
@@ -123,6 +126,16 @@ class DiskKeeping:
                 await self._commit(
                     {key: dump(BaseRecord(clones=left))} if left else {}, () if left else (key,)
                 )
+
+    async def _forget_image(self, key: str, volume: VolumeRecord) -> None:
+        """If it is not there, and no VM has come to make it anew meanwhile."""
+        try:
+            gone = await look(self._context, *keys.volume_place(key)) is None
+        except DiskError as error:
+            log.debug("whether the image of %s is there is not known: %s", key, error.message)
+            return
+        if gone and self._context.views.record(key, VolumeRecord) == volume:
+            await self._commit({}, (key,))
 
     async def _is_gone(self, clone: Built) -> bool:
         """One in a trash may come back. Of a trash that is not asked it counts as long as it is told of."""

@@ -20,23 +20,34 @@ def own_images(views: Views) -> dict[str, OwnImages]:
 
 
 def unmade_of(views: Views, name: str, vm: VirtualMachineSpec) -> list[Unmade]:
-    """Its disks that have no record of the image that they name."""
+    """Its disks of which no record says where the image is that they name."""
     record = views.spec_record(Kind.VIRTUAL_MACHINE, name) if vm.disks else None
     places = views.places(name, record.metadata.uid) if record is not None else None
-    return unmade(name, vm, places or {}, views.cluster_spec().default_pool)
+    lost = [it for it in _images(views, name, vm) if _recorded(views, it) and not _member(views, it)]
+    return unmade(name, vm, places or {}, views.cluster_spec().default_pool, lost)
 
 
 def homes_of(views: Views, name: str, vm: VirtualMachineSpec) -> tuple[str, ...]:
-    """By the images' records; where these name no node, by what the nodes say."""
-
-    def recorded(place: Place | None) -> str:
-        volume = views.record(keys.volume(*place), VolumeRecord) if place is not None else None
-        return volume.node if volume is not None else ""
-
-    default = views.cluster_spec().default_pool
+    """By the images' records; where these name no member, by what the nodes say."""
     disks, binding = unmade_of(views, name, vm), views.binding(name)
-    found = {recorded((pool_of(disk, default), disk.image_name(name))) for disk in vm.disks}
-    found |= {recorded(disk.image) or recorded(disk.former) for disk in disks}
+    former = [disk.former for disk in disks if disk.former is not None and not _member(views, disk.image)]
+    found = {_member(views, place) for place in (*_images(views, name, vm), *former)}
     if not any(found):
         found = {home(disk, own_images(views), binding.node if binding else "") for disk in disks}
     return tuple(sorted(found - {""}))
+
+
+def _images(views: Views, name: str, vm: VirtualMachineSpec) -> list[Place]:
+    return [(pool_of(disk, views.cluster_spec().default_pool), disk.image_name(name)) for disk in vm.disks]
+
+
+def _recorded(views: Views, place: Place) -> str:
+    """The node that alone has the image."""
+    volume = views.record(keys.volume(*place), VolumeRecord)
+    return volume.node if volume is not None else ""
+
+
+def _member(views: Views, place: Place) -> str:
+    """The same, unless that node was deleted."""
+    node = _recorded(views, place)
+    return node if node and views.exists(keys.member(node)) else ""

@@ -55,6 +55,16 @@ def without_place(
     return tuple(found)
 
 
+def kept_on(node: str, facts: DiskFacts) -> list[str]:
+    """The keys of the images in that node's own pools whose VMs are gone: each still sends a VM that names it
+    there, which is wrong once a person has taken it away."""
+    if facts.living is None:
+        return []
+    return [
+        key for key, it in sorted(facts.volumes.items()) if it.node == node and it.uid not in facts.living
+    ]
+
+
 def tidy(facts: DiskFacts, now: str) -> Tidy:
     """Each clone noted with what it is built on; places of VMs that are gone and old tombstones forgotten."""
     built: dict[str, set[Built]] = {key: set(base.clones) for key, base in facts.bases.items()}

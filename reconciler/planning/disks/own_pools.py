@@ -34,14 +34,19 @@ class Unmade:
         return {(pool, self.image[1]) for pool in own} | sources
 
 
-def unmade(name: str, vm: VirtualMachineSpec, places: Mapping[str, DiskPlace], default: str) -> list[Unmade]:
-    """Of the VM of that name, with these records."""
+def unmade(
+    name: str, vm: VirtualMachineSpec, places: Mapping[str, DiskPlace], default: str, lost: Collection[Place]
+) -> list[Unmade]:
+    """Of the VM of that name, with these records. Also those whose image is `lost`: on a node that is no
+    member any more, whose host may have another name by now."""
     found = []
     for disk in (each for each in vm.disks if not each.read_only):
         pool, place = pool_of(disk, default), in_force(disk, places.get(disk.name))
         image, clone = (pool, disk.image_name(name)), disk.source.clone if disk.source else None
         had = (place.pool, place.image) if place is not None and place.identity else None
-        if had != image:
+        if image in lost:
+            found.append(Unmade(image=image))
+        elif had != image:
             source = (clone.pool or pool, clone.image) if clone is not None else None
             former = had if had is not None and disk.replaces != where(*had) else None
             found.append(Unmade(image=image, source=source, former=former))

@@ -10,7 +10,7 @@ from reconciler.resources import keys
 from reconciler.resources.places import OwnImages
 from reconciler.resources.records import load
 from reconciler.sim.people.technicians import confirm_down
-from reconciler.sim.scenarios.verbs import ask_of_vm
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_forget
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.confirming import manual_fencer
@@ -192,3 +192,48 @@ def test_another_read_only_image_is_asked_for(people):
     people.says("db", "each node has a pool 'own' of its own", "take the disk out")
     put(people, "r2", path="/own/tools.raw")
     people.runs("db", "/files/db.root.raw")
+
+
+def r3_is_deleted_with_the_image(people):
+    has_run_on(people, "r3")
+    people.world.node("r3").stop()
+    people.world.run_for(20.0)
+    ask_to_forget(people.cluster, "r1", "r3")
+    people.save("db", vm("db", OWN))
+    people.says("db", "image 'db.root' was there before")
+    assert having(people) == ["r3"]
+
+
+def test_it_follows_its_host_to_another_name(people):
+    r3_is_deleted_with_the_image(people)
+    people.cluster.rename("r3", "store1")
+    people.world.node("r3").start()
+    people.runs("db", FILE)
+    assert (people.home("db"), having(people)) == ("store1", ["r3"])
+
+
+@pytest.mark.parametrize("host", ["r1", "r2"])
+def test_after_a_host_that_is_gone_for_good_it_goes_to_a_copy(people, host):
+    r3_is_deleted_with_the_image(people)
+    put(people, host)
+    people.runs("db", FILE)
+    assert people.home("db") == host
+
+
+def test_or_is_purged_and_begins_anew(people):
+    r3_is_deleted_with_the_image(people)
+    people.delete("db")
+    people.save("db", vm("db", OWN))
+    people.runs("db", FILE)
+
+
+def test_a_vm_that_is_applied_anew_follows_an_image_that_a_person_has_moved(people):
+    has_run_on(people, "r3")
+    people.delete("db", purge=False)
+    people.world.run_for(40.0)
+    assert people.stored(keys.volume("own", "db.root")) is not None, "while the image is there"
+    del people.cluster.hosts["r3"].files.files[FILE]
+    put(people, "r2")
+    people.save("db", vm("db", OWN))
+    people.runs("db", FILE)
+    assert having(people) == ["r2"]
