@@ -16,6 +16,12 @@ import pytest
 pytestmark = pytest.mark.slow
 cluster = sys.modules["vcl_lab_cluster"]
 POWER = "/apis/vcl/v1/power"
+WITH_DISK = """\
+apiVersion: vcl/v1
+kind: VirtualMachine
+metadata: {{name: {}}}
+spec: {{controller: dummy, cpu: {{cores: 1}}, memory: 64Mi, disks: [{{name: root, size: 1Mi}}]}}
+"""
 PORT_AGENT = """\
 #!/bin/sh
 cat <<END
@@ -89,6 +95,19 @@ def test_a_manifest_saved_on_one_runs_on_one_and_is_seen_by_all(three: tuple[Any
     assert "Master:            r1, epoch" in text
     assert "Quorum:            3 of 3 nodes seen, 2 needed" in text
     assert "Link:                   Connected" in third.vcl("describe", "node", "r1").stdout
+
+
+def test_each_vm_starts_on_the_node_on_which_a_person_has_put_its_image(three: tuple[Any, ...]) -> None:
+    formed(three)
+    first = three[0]
+    for node in three:
+        (node.root / "state" / "images").mkdir(exist_ok=True)
+        (node.root / "state" / "images" / f"on-{node.name}.root.raw").write_bytes(bytes(1 << 20))
+    for node in three:
+        name = f"on-{node.name}"
+        first.save(name, WITH_DISK.format(name))
+        first.until(lambda name=name: first.phase(name) == "Running")
+        assert first.vm(name)["status"]["node"] == node.name
 
 
 def test_when_the_master_dies_the_next_in_rank_takes_over_and_work_goes_on(three: tuple[Any, ...]) -> None:

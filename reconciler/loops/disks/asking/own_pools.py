@@ -42,7 +42,7 @@ def _asked(context: NodeContext, name: str, own: list[str]) -> set[Place]:
 
 
 class OwnPools:
-    """Says which of them this node has, from the moment that their VM is bound until there is a record."""
+    """Says which of them this node has, and of a VM that is bound also which it has not."""
 
     def __init__(self, context: NodeContext) -> None:
         self._context = context
@@ -76,14 +76,12 @@ class OwnPools:
         context, views, own = self._context, self._context.views, _own(self._context)
         key = keys.own_images(context.node)
         before = views.record(key, OwnImages) or OwnImages(session=context.session)
-        asked = [
-            place
-            for name in (views.names(Kind.VIRTUAL_MACHINE) if own else ())
-            for place in sorted(_asked(context, name, own))
-            # What is found keeps its VM from being bound elsewhere, so it is said without a binding too.
-            if views.exists(keys.binding(name)) or before.images.get(where(*place))
-        ]
-        images = {where(*place): await self._has(*place) for place in dict.fromkeys(asked)}
+        images: dict[str, bool] = {}
+        for name in views.names(Kind.VIRTUAL_MACHINE) if own else ():
+            for place in sorted(_asked(context, name, own)):
+                # What is there is said before the VM is to start: this node may be off by then.
+                if (has := await self._has(*place)) or views.exists(keys.binding(name)):
+                    images[where(*place)] = has
         after = OwnImages(session=context.session, images=images)
         if after != before and (images or before.images):
             await context.writer.commit(

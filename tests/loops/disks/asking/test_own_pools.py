@@ -150,6 +150,18 @@ def test_a_host_that_was_not_heard_since_an_older_store_may_have_it_though_it_is
     assert having(people) == ["r3"]
 
 
+def test_one_that_was_heard_has_said_what_it_has_before_it_went_off(people):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.put_back(backup)
+    people.world.node("r3").power_off()
+    people.world.run_for(20.0)
+    people.save("db", vm("db", OWN), wait=30.0)
+    assert having(people) == ["r3"]
+    people.world.node("r3").power_on()
+    runs_on(people, "r3")
+
+
 def test_a_host_that_is_merely_off_keeps_no_new_vm_from_starting(people):
     people.world.node("r3").power_off()
     people.world.run_for(20.0)
