@@ -26,6 +26,7 @@ from reconciler.sim.guests.guests import Life
 from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
 from reconciler.sim.people.disks import IMAGE_FILE, THEIR_VMS, DiskPeople
+from reconciler.sim.people.hermits import Hermits
 from reconciler.sim.people.keeping.archivists import Archivists
 from reconciler.sim.people.keeping.cloners import COPIES, Cloners
 from reconciler.sim.people.keeping.keepers import Keepers
@@ -219,6 +220,7 @@ class _Run:
             self._users.begin(agenda, plan.pace)
         if plan.disks:
             self._disk_people.begin(agenda, plan.pace)
+            Hermits(self._cluster, plan.seed).begin(agenda, plan.pace)
         if plan.drains:
             self._caretakers.begin(agenda, plan.pace)
         if plan.moves:
