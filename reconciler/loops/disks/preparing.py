@@ -349,8 +349,8 @@ class DiskWork:
         image already, or when it may be of another VM of this name, or for another firmware."""
         views, meta = self._context.views, record.metadata
         place = (views.places(meta.name, meta.uid) or {}).get(NVRAM)
-        before = views.started_with(meta.name, meta.uid)
-        if (place is not None and place.identity) or before is None or before.firmware is not vm.firmware:
+        before = None if place is not None and place.identity else views.started_with(meta.name, meta.uid)
+        if before is None or before.firmware is not vm.firmware:
             return ""
         return (await self.definition(record, vm)).variables
 

@@ -249,3 +249,11 @@ def test_a_vm_that_is_applied_anew_follows_an_image_that_a_person_has_moved(peop
     people.save("db", vm("db", OWN))
     people.runs("db", FILE)
     assert having(people) == ["r2"]
+
+
+@pytest.mark.parametrize("host", ["r1", "r2"])
+def test_one_that_stays_itself_follows_a_copy_of_another_name(people, host):
+    has_run_on(people, "r3")
+    put(people, host, path="/own/copy.raw")
+    people.save("db", vm("db", OWN.replace("}", ", image: copy, replaces: own/db.root}")))
+    runs_on(people, host, "/own/copy.raw")
