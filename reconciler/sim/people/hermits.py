@@ -5,7 +5,8 @@ from __future__ import annotations
 from random import Random
 
 from reconciler.planning.guests.intents import Verb
-from reconciler.sim.scenarios.expect import running
+from reconciler.resources import keys
+from reconciler.sim.scenarios.expect import running, stored
 from reconciler.sim.scenarios.invariants import InvariantBroken
 from reconciler.sim.scenarios.verbs import ask_of_vm
 from reconciler.sim.scenarios.writing import document, virtual_machine, vm_file
@@ -42,8 +43,9 @@ class Hermits:
             cluster.save(host, vm_file(VM), virtual_machine(VM, note=f"hermit {self._serial}", **fields))
 
     def _stop(self) -> None:
-        """For ever: a store may be away, or another text win."""
-        if running(self._cluster, VM):
+        """For ever: a store may be away, or another text win. Also one that waits for an image that went with
+        its machine."""
+        if running(self._cluster, VM) or stored(self._cluster, keys.binding(VM)) is not None:
             ask_of_vm(self._cluster, min(self._cluster.hosts), Verb.STOP, VM)
         self._cluster.world.schedule.call_later(5.0, self._stop)
 
