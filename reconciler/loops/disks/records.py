@@ -64,9 +64,7 @@ class DiskRecords:
 
     def only_node(self, pool: str) -> str:
         """This node, for a pool whose images no other node sees."""
-        spec = self._context.pools.specs().get(pool)
-        local = spec is not None and spec.directory is not None and not spec.directory.shared
-        return self._context.node if local else ""
+        return self._context.node if pool in self._context.pools.own() else ""
 
     async def begin(self, placing: Placing) -> None:
         """Before the image is made. Raises ImageInUse when somebody writes to what it is to be built on,

@@ -60,6 +60,11 @@ class Pools:
             networked | {name for name, spec in specs if spec.directory is not None and spec.directory.shared}
         )
 
+    def own(self) -> list[str]:
+        """Pools of which each node has its own, sorted."""
+        specs = sorted(self.specs().items())
+        return [name for name, spec in specs if spec.directory is not None and not spec.directory.shared]
+
     async def mark(self, name: str, timeout: float) -> str:
         """The id of the directory behind a pool that is said to be shared; empty when it is none, or away."""
         spec, backend = self.specs().get(name), self.all().get(name)

@@ -80,7 +80,7 @@ def records_of(
 ) -> VmRecords:
     """What a VM with this spec, which may be one that is not in the store (yet), is decided from."""
     homes = homes_of(views, record.metadata.name, vm)
-    cannot = cannot_migrate(views, record.metadata.name, vm)
+    cannot = _immovable(views, record.metadata.name, vm, homes, None)
     known = migrations if migrations is not None else migrations_by_vm(views)
     last = known.get(record.metadata.name)
     name, claim = record.metadata.name, views.claim(record.metadata.name)
@@ -138,7 +138,13 @@ def cannot_migrate(
 ) -> str:
     """Why a VM cannot be migrated live at all, or nothing. `able`: the controllers of its node that can, when
     that is not to be read from what the node reports."""
-    claim, homes = views.claim(name), homes_of(views, name, vm)
+    return _immovable(views, name, vm, homes_of(views, name, vm), able)
+
+
+def _immovable(
+    views: Views, name: str, vm: VirtualMachineSpec, homes: tuple[str, ...], able: Collection[str] | None
+) -> str:
+    claim = views.claim(name)
     if views.schema() < SCHEMA:
         return TOO_OLD
     if homes:

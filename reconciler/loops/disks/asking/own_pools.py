@@ -30,10 +30,7 @@ release never does."""
 
 def _own(context: NodeContext) -> list[str]:
     """The pools of which each node has its own; none where there is no other node."""
-    if not context.views.cache.prefix(keys.MEMBERS)[1:]:
-        return []
-    specs = sorted(context.pools.specs().items())
-    return [name for name, spec in specs if spec.directory is not None and not spec.directory.shared]
+    return context.pools.own() if context.views.cache.prefix(keys.MEMBERS)[1:] else []
 
 
 def _asked(context: NodeContext, name: str, own: list[str]) -> set[Place]:
