@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from reconciler.loops.store.cache import StoreCache
-from reconciler.planning.disks.places import isos, placed
+from reconciler.planning.disks.places import is_made, isos, placed
 from reconciler.planning.placement import failures
 from reconciler.planning.power.node_intents import InForce, as_halted, in_force, in_this_boot
 from reconciler.resources import keys
@@ -165,9 +165,7 @@ class Views:
             record = self.spec_record(Kind.VIRTUAL_MACHINE, name)
             places = (self.places(name, record.metadata.uid) if record is not None else None) or {}
             for disk in vm.disks:
-                place = places.get(disk.name)
-                made = place is not None and place.identity and disk.image in (None, place.image)
-                if disk.source is not None and not made:
+                if disk.source is not None and not is_made(disk, places.get(disk.name)):
                     yield name, disk.source
 
     def _with_iso(self, place: DiskPlace, started: Mapping[str, Any]) -> DiskPlace:

@@ -32,6 +32,14 @@ def in_force(disk: Disk, place: DiskPlace | None) -> DiskPlace | None:
     return place
 
 
+def is_made(disk: Disk, place: DiskPlace | None) -> bool:
+    """Whether the image is finished that the manifest means. Another pool without `replaces` is at most
+    another name."""
+    if place is None or not place.identity:
+        return False
+    return disk.image in (None, place.image) and (disk.pool in (None, place.pool) or not disk.replaces)
+
+
 def placed_disk(vm: str, disk: Disk, place: DiskPlace | None) -> Disk:
     """What the manifest leaves open is as recorded. A CD of something else is an image of its own, as is a
     disk by the name of a CD: it would write to that."""

@@ -71,9 +71,9 @@ async def test_one_is_made_when_its_time_comes_and_old_ones_go(world: Nightly) -
     assert await world.at(*nights) == nights[1:]
 
 
-@pytest.mark.parametrize("in_place", [False, True])
+@pytest.mark.parametrize("in_place", [{}, {"image": "old.root-2"}, {"pool": "files"}])
 async def test_one_stays_that_a_vm_is_to_be_restored_from_at_its_next_start(
-    world: Nightly, in_place: bool
+    world: Nightly, in_place: dict[str, str]
 ) -> None:
     await world.run(ROOT)
     await world.schedule(retention={"keepLast": 1})
@@ -83,7 +83,7 @@ async def test_one_stays_that_a_vm_is_to_be_restored_from_at_its_next_start(
     if in_place:
         await world.node.apply("old", {**SMALL, "disks": [ROOT]})
         await world.node.until(lambda: world.node.phase("old") == "Running")
-        disk |= {"image": "old.root-2", "replaces": "ceph/old.root"}
+        disk |= {**in_place, "replaces": "ceph/old.root"}
     await world.node.apply("old", {**SMALL, "runStrategy": "Halted", "disks": [disk]})
     await world.node.until(
         lambda: world.node.phase("old") == "Stopped" if in_place else world.node.views.vm("old")
