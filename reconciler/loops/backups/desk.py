@@ -69,6 +69,10 @@ class BackupDesk:
         name = name or min(found)
         return name, found[name]
 
+    def home(self, vm: str) -> str:
+        """The node that alone can back the VM up; empty: any can. Raises NotFound."""
+        return self._snapshots.home(vm)
+
     def elsewhere(self, vm: str) -> str:
         """The other node that has to be asked about the VM; empty: this one will do. Raises NotFound."""
         return self._snapshots.elsewhere(vm)

@@ -32,10 +32,10 @@ class ScheduledBackups:
     def covers(self, vm: str) -> bool:
         """See Scheduled."""
         views, node = self._context.views, self._context.node
-        claim = views.claim(vm)
-        if claim is not None and claim.node:
-            return claim.node == node
-        return not self._desk.elsewhere(vm) and views.leads(node) and claim is not None
+        if views.claim(vm) is None:
+            return False
+        home = self._desk.home(vm)
+        return home == node if home else views.leads(node)
 
     async def taken(self, vm: str, schedule: str, spec: BackupScheduleSpec) -> Mapping[str, str]:
         """See Scheduled."""

@@ -59,6 +59,10 @@ class SnapshotDesk:
                 await self._reverting.sweep()
             await asyncio.sleep(SWEEP_SECONDS)
 
+    def home(self, vm: str) -> str:
+        """The node that alone can work on the VM's images; empty: any can. Raises NotFound."""
+        return self._images.home(vm)
+
     def elsewhere(self, vm: str) -> str:
         """The other node that has to be asked about the VM; empty: this one will do. Raises NotFound."""
         return self._images.elsewhere(vm)

@@ -11,10 +11,10 @@ from reconciler.loops.disks.asking.past import look
 from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.vm_disks import images_of, own_network_disks
 from reconciler.loops.host.context import NodeContext
+from reconciler.loops.store.homes import homes_of
 from reconciler.planning.snapshots.gathering import Gathered, VmImage, VmSnapshot, gather
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.snapshots import SnapshotPool
-from reconciler.resources import keys
 from reconciler.resources.errors import (
     ConflictError,
     DiskError,
@@ -24,7 +24,7 @@ from reconciler.resources.errors import (
     PoolUnavailable,
 )
 from reconciler.resources.kinds import Kind
-from reconciler.resources.places import DiskPlace, where
+from reconciler.resources.places import where
 from reconciler.resources.records import load
 from reconciler.resources.snapshots import ImageSnapshot, SnapshotNote
 from reconciler.resources.virtualmachine import VirtualMachineSpec
@@ -50,14 +50,16 @@ class SnapshotImages:
     def home(self, vm: str) -> str:
         """The node that alone can work on its images: it runs there, or one of them is only there. Empty: any
         node can. Raises NotFound."""
-        views, record = self._context.views, self._context.views.spec_record(Kind.VIRTUAL_MACHINE, vm)
-        if record is None:
+        views = self._context.views
+        if views.spec_record(Kind.VIRTUAL_MACHINE, vm) is None:
             raise NotFound(f"virtualmachine '{vm}' not found", cure="`vcl get vms` shows which there are")
         claim = views.claim(vm)
         if claim is not None and claim.node:
             return claim.node
-        places = views.records(keys.places(record.metadata.uid), DiskPlace).values()
-        return next((place.node for place in places if place.node and not place.left), "")
+        if (spec := views.vm(vm)) is None:
+            return ""
+        written = replace(spec, disks=tuple(disk for disk in spec.disks if not disk.read_only))
+        return min(homes_of(views, vm, written), default="")
 
     def elsewhere(self, vm: str) -> str:
         """The other node that has to be asked about the VM; empty: this one will do. Raises NotFound."""

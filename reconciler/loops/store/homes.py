@@ -24,7 +24,8 @@ def unmade_of(views: Views, name: str, vm: VirtualMachineSpec) -> list[Unmade]:
     record = views.spec_record(Kind.VIRTUAL_MACHINE, name) if vm.disks else None
     places = views.places(name, record.metadata.uid) if record is not None else None
     lost = [it for it in _images(views, name, vm) if _recorded(views, it) and not _member(views, it)]
-    return unmade(name, vm, places or {}, views.cluster_spec().default_pool, lost)
+    default = views.cluster_spec().default_pool
+    return unmade(name, vm, places or {}, default, lost, lambda: views.specs(Kind.IMAGE))
 
 
 def homes_of(views: Views, name: str, vm: VirtualMachineSpec) -> tuple[str, ...]:

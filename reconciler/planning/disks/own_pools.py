@@ -6,12 +6,13 @@ that is new or older, or after a person has put them there. No other node makes 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from reconciler.planning.disks.places import in_force
-from reconciler.planning.disks.preparing import pool_of
+from reconciler.planning.disks.preparing import pool_of, source_place
 from reconciler.resources.errors import DiskInQuestion
+from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.places import DiskPlace, OwnImages, where
 from reconciler.resources.virtualmachine import Disk, VirtualMachineSpec
 
@@ -21,8 +22,8 @@ Place = tuple[str, str]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unmade:
-    """A writable disk that has no record of the `image` that its manifest names. `source`: what it is to be a
-    copy of; `former`: the image that it has by its record, and does not give up."""
+    """A writable disk that has no record of the `image` that its manifest names. `source`: what it is to be
+    made of; `former`: the image that it has by its record, and does not give up."""
 
     image: Place
     source: Place | None = None
@@ -35,19 +36,23 @@ class Unmade:
 
 
 def unmade(
-    name: str, vm: VirtualMachineSpec, places: Mapping[str, DiskPlace], default: str, lost: Collection[Place]
+    name: str,
+    vm: VirtualMachineSpec,
+    places: Mapping[str, DiskPlace],
+    default: str,
+    lost: Collection[Place],
+    images: Callable[[], Mapping[str, ImageSpec]],
 ) -> list[Unmade]:
     """Of the VM of that name, with these records. Also those whose image is `lost`: on a node that is no
     member any more, whose host may have another name by now."""
     found = []
     for disk in (each for each in vm.disks if not each.read_only):
-        pool, place = pool_of(disk, default), in_force(disk, places.get(disk.name))
-        image, clone = (pool, disk.image_name(name)), disk.source.clone if disk.source else None
+        image, place = (pool_of(disk, default), disk.image_name(name)), in_force(disk, places.get(disk.name))
         had = (place.pool, place.image) if place is not None and place.identity else None
         if image in lost:
             found.append(Unmade(image=image))
         elif had != image:
-            source = (clone.pool or pool, clone.image) if clone is not None else None
+            source = source_place(disk, images(), default)
             former = had if had is not None and disk.replaces != where(*had) else None
             found.append(Unmade(image=image, source=source, former=former))
     return found

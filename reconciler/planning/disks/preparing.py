@@ -240,6 +240,15 @@ def template_place(
     return (template.pool or default_pool, template.image or source.image)
 
 
+def source_place(disk: Disk, images: Mapping[str, ImageSpec], default_pool: str) -> tuple[str, str] | None:
+    """As `template_place`, where that is an image of a pool."""
+    try:
+        place = template_place(disk, images, default_pool)
+    except ImageMissing:  # its start says so
+        return None
+    return None if isinstance(place, str) else place
+
+
 def nvram_disk(
     vm: VirtualMachineSpec,
     shared: Collection[str],

@@ -10,7 +10,8 @@ from reconciler.resources import keys
 from reconciler.resources.places import OwnImages
 from reconciler.resources.records import load
 from reconciler.sim.people.technicians import confirm_down
-from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_forget
+from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_forget, ask_where_it_is
+from reconciler.sim.scenarios.writing import document
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.confirming import manual_fencer
@@ -257,3 +258,53 @@ def test_one_that_stays_itself_follows_a_copy_of_another_name(people, host):
     put(people, host, path="/own/copy.raw")
     people.save("db", vm("db", OWN.replace("}", ", image: copy, replaces: own/db.root}")))
     runs_on(people, host, "/own/copy.raw")
+
+
+def takes_a_snapshot(people):
+    """By `vcl snapshot create db first` on r1."""
+    ask_where_it_is(people.cluster, "r1", "db", "create", lambda at: at.snapshots.take("db", "first"))
+    assert "snapshot 'first': FilesystemConsistent" in people.events("db")
+
+
+def test_one_that_is_off_has_snapshots_after_an_older_store(people):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.put_back(backup)
+    takes_a_snapshot(people)
+
+
+def test_and_after_its_host_has_got_another_name(people):
+    r3_is_deleted_with_the_image(people)
+    people.cluster.rename("r3", "store1")
+    people.world.node("r3").start()
+    people.runs("db", FILE)
+    people.save("db", vm("db", OWN, runStrategy="Halted"), wait=10.0)
+    takes_a_snapshot(people)
+
+
+def test_and_while_the_host_is_off_that_has_only_its_cd(people):
+    put(people, "r3", path="/srv/gentoo.iso")
+    cd = "{name: cd, pool: own, bus: sata, readOnly: true, source: {import: /srv/gentoo.iso}}"
+    people.save("db", vm("db", ROOT, cd, nodeSelector="{at: r3}"))
+    people.runs("db", "/files/db.root.raw")
+    people.save("db", vm("db", ROOT, cd, runStrategy="Halted"), wait=10.0)
+    people.world.node("r3").power_off()
+    people.world.run_for(20.0)
+    takes_a_snapshot(people)
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_one_that_is_off_is_backed_up_once_whoever_is_master(people, host):
+    has_run_on(people, host)
+    people.save("nas", document("BackupTarget", "nas", "{directory: /mnt/nas}").decode())
+    often = "{schedule: '* * * * *', vms: {names: [db]}}"
+    people.save("often", document("BackupSchedule", "often", often).decode(), wait=200.0)
+    assert [job.vm for job in people.cluster.backups.jobs.values()] == ["db"]
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_a_clone_of_an_image_goes_to_the_node_that_has_its_template(people, host):
+    put(people, host, path="/own/golden.raw")
+    people.save("debian", document("Image", "debian", "{pool: own, image: golden}").decode())
+    people.save("db", vm("db", "{name: root, pool: own, source: {image: debian}}"))
+    runs_on(people, host, "/own/db.root.qcow2")
