@@ -37,6 +37,15 @@ def vm(name: str, *disks: str, **more: str) -> str:
     )
 
 
+def domain(*files: str, system: str = "") -> str:
+    """A domainXML with these as vda, vdb, ..."""
+    disks = "".join(
+        f"<disk type='file'><source file='{file}'/><target dev='vd{letter}'/></disk>"
+        for file, letter in zip(files, "abc", strict=False)
+    )
+    return f"<domain><os>{system}</os><devices>{disks}</devices></domain>"
+
+
 def put_back(cluster: SimCluster, backup: object, but: str = "", audits: Invariants | None = None) -> None:
     """That store, which all nodes accept but this one, whose vcld stays off."""
     for name in cluster.hosts:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.asking.past import look
-from reconciler.loops.disks.identities import with_former
+from reconciler.loops.disks.identities import identity_of, with_former
 from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.records import may_be_anothers
@@ -20,7 +20,7 @@ from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.preparing import name_key, pool_of, require_pool
-from reconciler.planning.disks.purging import Others, pools_naming, spared
+from reconciler.planning.disks.purging import Others, paths_naming, pools_naming, spared
 from reconciler.resources import keys
 from reconciler.resources.errors import DiskError, HasClones
 from reconciler.resources.images import ImageInfo
@@ -127,7 +127,8 @@ class Purge:
         base = views.record(keys.base(info.identity), BaseRecord)
         asked = sorted(pools_naming(name, others) - {pool})
         places = {(pool, name), *[(each, name) for each in asked if await self._has(each, name, info)]}
-        why = spared(places, info.path, others, base, made=made)
+        paths = {info.path, *[path for path in paths_naming(info.path, others) if await self._is(path, info)]}
+        why = spared(places, paths, others, base, made=made)
         why = why or self._had_by(others, info)
         if not why and await may_be_anothers(context, meta.uid, place, info):
             why = ANOTHER
@@ -153,6 +154,13 @@ class Purge:
         except DiskError:
             return True
         return found is not None and found.identity == info.identity
+
+    async def _is(self, path: str, info: ImageInfo) -> bool:
+        """The same of a path."""
+        try:
+            return await identity_of(self._context, path) == info.identity
+        except DiskError:
+            return True
 
     def _others(self, record: SpecRecord) -> Others:
         views, me = self._context.views, record.metadata.name

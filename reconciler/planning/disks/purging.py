@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass
+from posixpath import basename
 
-from reconciler.planning.disks.preparing import pool_of
+from reconciler.domainxml.read import describe_own
+from reconciler.planning.disks.preparing import pool_of, source_place
 from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.places import BaseRecord, where
 from reconciler.resources.virtualmachine import VirtualMachineSpec
@@ -21,17 +23,17 @@ class Others:
 
 
 def spared(
-    places: Set[tuple[str, str]], path: str, others: Others, base: BaseRecord | None, *, made: bool
+    places: Set[tuple[str, str]], paths: Set[str], others: Others, base: BaseRecord | None, *, made: bool
 ) -> str:
-    """Why an image is kept; empty when it goes. `places`: its pool and name, for each name of that pool.
-    `made`: for the VM that is purged."""
+    """Why an image is kept; empty when it goes. `places`: its pool and name, for each name of that pool;
+    `paths`: its own, and others that lead to it. `made`: for the VM that is purged."""
     if not made:
         return "it was not made for this VM, which only used it"
-    names = [f"VM '{name}'" for name in _named_by(places, path, others)]
+    names = [f"VM '{name}'" for name in _named_by(places, paths, others)]
     names += [
         f"Image '{name}'"
         for name, spec in sorted(others.images.items())
-        if spec.path == path or _of_template(name, spec, others) in places
+        if spec.path in paths or _of_template(name, spec, others) in places
     ]
     if names:
         return f"{' and '.join(names)} name{'s' if len(names) == 1 else ''} it"
@@ -47,18 +49,30 @@ def pools_naming(image: str, others: Others) -> set[str]:
     return {pool for pool, name in places if name == image}
 
 
-def _named_by(places: Set[tuple[str, str]], path: str, others: Others) -> Iterable[str]:
+def paths_naming(path: str, others: Others) -> list[str]:
+    """By which somebody names a file that is called like this one: its directory may have other names."""
+    paths = {spec.path for spec in others.images.values() if spec.path}
+    paths.update(*map(_paths_of, others.vms.values()))
+    return sorted(each for each in paths if each.startswith("/") and basename(each) == basename(path))
+
+
+def _named_by(places: Set[tuple[str, str]], paths: Set[str], others: Others) -> Iterable[str]:
     for name, vm in sorted(others.vms.items()):
-        own = vm.domain_xml is not None and path.removeprefix("rbd:") in vm.domain_xml
-        if places & _of_vm(name, vm, others) or own:
+        own = any(path.removeprefix("rbd:") in (vm.domain_xml or "") for path in paths)
+        if places & _of_vm(name, vm, others) or paths & _paths_of(vm) or own:
             yield name
+
+
+def _paths_of(vm: VirtualMachineSpec) -> set[str]:
+    """Of the disks of its domainXML, and of what it imports."""
+    imports = {disk.source.import_path for disk in vm.disks if disk.source and disk.source.import_path}
+    return imports | {disk.source for disk in describe_own(vm.domain_xml).disks}
 
 
 def _of_vm(name: str, vm: VirtualMachineSpec, others: Others) -> set[tuple[str, str]]:
     """Pool and name of its disks, and of what they are cloned from."""
     disks = {(pool_of(disk, others.default_pool), disk.image_name(name)) for disk in vm.disks}
-    sources = {disk.source.clone for disk in vm.disks if disk.source is not None and disk.source.clone}
-    return disks | {(each.pool or others.default_pool, each.image) for each in sources}
+    return disks | {place for disk in vm.disks if (place := source_place(disk, {}, others.default_pool))}
 
 
 def _of_template(name: str, spec: ImageSpec, others: Others) -> tuple[str, str]:

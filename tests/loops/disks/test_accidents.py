@@ -12,7 +12,7 @@ from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.world import World
-from tests.loops.people import ROOT, People, default_pool, pool, vm
+from tests.loops.people import ROOT, People, default_pool, domain, pool, vm
 
 pytestmark = pytest.mark.slow
 
@@ -211,6 +211,29 @@ def test_an_image_stays_that_is_named_by_another_name_of_its_pool(people: People
     people.save("next", vm("next", DATA.replace("pool: files", "pool: again"), runStrategy="Halted"))
     people.delete("old")
     assert "kept files/data: VM 'next' names it" in people.events("old")
+    assert people.files.trashed == []
+
+
+@pytest.mark.parametrize(
+    "named",
+    [
+        vm("next", "{name: root, pool: files, source: {clone: {image: data}}}", runStrategy="Halted"),
+        vm("next", "{name: root, pool: files, source: {import: /link/data.raw}}", runStrategy="Halted"),
+        vm("next", domainXML=domain("/link/data.raw"), runStrategy="Halted"),
+        "apiVersion: vcl/v1\nkind: Image\nmetadata: {name: next}\nspec: {path: /link/data.raw}\n",
+    ],
+    ids=["to be copied in its pool", "to be imported", "in a domainXML", "as a template"],
+)
+def test_an_image_stays_by_whichever_way_it_is_named(people: People, named: str) -> None:
+    people.save("new", pool("new", "/new"))
+    people.save("cluster", default_pool("new"))
+    people.save("old", vm("old", DATA))
+    people.runs("old", "/files/data.raw")
+    people.files.files["/link/data.raw"] = people.files.get("/files/data.raw")
+    people.files.pools["/link"] = people.files.pools["/files"]
+    people.save("next", named)
+    people.delete("old")
+    assert any(told.endswith("'next' names it") for told in people.events("old"))
     assert people.files.trashed == []
 
 

@@ -14,7 +14,7 @@ def vm(*disks, domain_xml=None):
 
 def why(*, made=True, base=None, vms=None, images=None):
     others = Others(vms=vms or {}, images=images or {}, default_pool="files")
-    return spared({("files", "data"), ("again", "data")}, "/files/data.raw", others, base, made=made)
+    return spared({("files", "data"), ("again", "data")}, {"/files/data.raw"}, others, base, made=made)
 
 
 def test_it_goes_when_nobody_else_needs_it():
@@ -31,9 +31,18 @@ def test_what_was_there_before_stays():
         vm(Disk(name="data", image="data")),
         vm(Disk(name="data", pool="again", image="data")),
         vm(Disk(name="copy", source=DiskSource(clone=CloneSource(image="data")))),
+        vm(Disk(name="copy", pool="again", source=DiskSource(clone=CloneSource(image="data")))),
+        vm(Disk(name="copy", source=DiskSource(import_path="/files/data.raw"))),
         vm(domain_xml="<domain><disk><source file='/files/data.raw'/></disk></domain>"),
     ],
-    ids=["as a disk", "by another name of the pool", "to copy it", "in its own XML"],
+    ids=[
+        "as a disk",
+        "by another name of the pool",
+        "to copy it",
+        "in its pool",
+        "to import it",
+        "in its own XML",
+    ],
 )
 def test_what_another_vm_names_stays(other):
     assert why(vms={"next": other}) == "VM 'next' names it"
@@ -57,4 +66,4 @@ def test_only_pools_by_which_somebody_names_the_image_need_a_look():
     }
     images = {"data": ImageSpec(pool="ceph"), "golden": ImageSpec(pool="away")}
     others = Others(vms=vms, images=images, default_pool="files")
-    assert pools_naming("data", others) == {"again", "files", "ceph"}
+    assert pools_naming("data", others) == {"again", "away", "ceph"}
