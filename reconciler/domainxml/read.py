@@ -84,7 +84,7 @@ class DomainFacts:
     `writable`: disks, NVRAM and file-backed memory that the guest may write, sorted, with repetitions
     when one image is attached twice. `host_devices`: devices of the host that pin the guest to it;
     `addresses`: of its PCI and USB devices, as a PciDevice has them.
-    `processor`, `tpm`: as in `Observed`.
+    `processor`, `tpm`: as in `Observed`. `secure`: its firmware can do Secure Boot.
     """
 
     name: str = ""
@@ -100,6 +100,7 @@ class DomainFacts:
     processor: str | None = None
     firmware: str = "bios"
     loader: str = ""
+    secure: bool = False
     nvram: str = ""
     boot: BootFacts = BootFacts()
     disks: tuple[DiskFacts, ...] = ()
@@ -156,6 +157,7 @@ def describe(root: ET.Element) -> DomainFacts:
         processor=_processor(cpu) if root.get("type") == "kvm" and cpu is not None else None,
         firmware=_firmware(os),
         loader=text_of(child(os, "loader")),
+        secure=_get(child(os, "loader"), "secure") == "yes",
         nvram=nvram,
         boot=BootFacts(**{tag: text_of(child(os, tag)) for tag in ("kernel", "initrd", "cmdline")}),
         disks=disks,

@@ -32,6 +32,7 @@ from reconciler.planning.disks.preparing import (
     plan_disk,
     pool_of,
     refuse_twice,
+    variables_file,
     writable_names,
 )
 from reconciler.planning.disks.questions import Past
@@ -350,9 +351,10 @@ class DiskWork:
         views, meta = self._context.views, record.metadata
         place = (views.places(meta.name, meta.uid) or {}).get(NVRAM)
         before = None if place is not None and place.identity else views.started_with(meta.name, meta.uid)
-        if before is None or before.firmware is not vm.firmware:
-            return ""
-        return (await self.definition(record, vm)).variables
+        file = variables_file(before, vm) if before is not None else None
+        if file == "":
+            return (await self.definition(record, vm)).variables
+        return file if file and is_file(await identity_of(self._context, file)) else ""
 
     async def _plan(
         self, record: SpecRecord, disk: Disk, *, variables: bool = False, asks: bool = True

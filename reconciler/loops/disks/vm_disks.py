@@ -63,15 +63,17 @@ def written_by_xml(vm: VirtualMachineSpec) -> tuple[str, ...]:
     return describe_xml(vm.domain_xml).writable if vm.domain_xml is not None else ()
 
 
-def own_network_disks(vm: VirtualMachineSpec) -> tuple[tuple[str, str, bool], ...]:
+def own_disks(vm: VirtualMachineSpec) -> list[tuple[str, str, bool]]:
     """Those of its domainXML: target, path, and whether the guest writes to it. It does not to a CD, nor to
     one that a disk of the spec goes over."""
-    facts = describe_own(vm.domain_xml)
-    under = covered(facts.disks, (disk.name for disk in vm.disks))
-    disks = [
-        (own.target or own.alias, own.source, not (own.read_only or own in under)) for own in facts.disks
-    ]
-    disks += [(NVRAM, facts.nvram, True)] if facts.nvram else []
+    disks = describe_own(vm.domain_xml).disks
+    under = covered(disks, (disk.name for disk in vm.disks))
+    return [(own.target or own.alias, own.source, not (own.read_only or own in under)) for own in disks]
+
+
+def own_network_disks(vm: VirtualMachineSpec) -> tuple[tuple[str, str, bool], ...]:
+    """Those of its `own_disks` and its UEFI variables that are in a Ceph."""
+    disks = [*own_disks(vm), (NVRAM, describe_own(vm.domain_xml).nvram, True)]
     return tuple(disk for disk in disks if RbdName.parse(disk[1]) is not None)
 
 

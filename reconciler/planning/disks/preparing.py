@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from reconciler.domainxml.building.machine import sets_up_uefi
+from reconciler.domainxml.read import describe_own
 from reconciler.planning.disks.questions import (
     ANEW,
     Past,
@@ -25,7 +26,7 @@ from reconciler.resources.images import Blank, CloneOf, Content, CopyOf, ImageIn
 from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.places import DiskPlace
 from reconciler.resources.quantity import format_bytes
-from reconciler.resources.virtualmachine import BackupSource, Disk, DiskFormat, VirtualMachineSpec
+from reconciler.resources.virtualmachine import BackupSource, Disk, DiskFormat, Firmware, VirtualMachineSpec
 
 NVRAM = "nvram"
 """UEFI variables are a disk of this name, where they are in a pool."""
@@ -267,6 +268,16 @@ def nvram_disk(
     if place is None:
         return Disk(name=NVRAM, pool=home)
     return Disk(name=NVRAM, pool=place.pool if place.pool in pools else home, image=place.image)
+
+
+def variables_file(before: VirtualMachineSpec, vm: VirtualMachineSpec) -> str | None:
+    """Where a VM that ran as `before` has UEFI variables that will do for `vm`: the file that its domainXML
+    names, or empty for the controller's. None when it had none, or for another firmware."""
+    own = describe_own(before.domain_xml)
+    if own.firmware != "uefi":
+        return "" if before.firmware is vm.firmware else None
+    fits = own.secure or vm.firmware is not Firmware.UEFI_SECURE
+    return own.nvram if fits and (not own.nvram or own.nvram.startswith("/")) else None
 
 
 NAMES = "name/"

@@ -37,7 +37,7 @@ class Past:
     `place`: the disk's record; `still`: the image that it names, None when that is gone, or not known
     (`unknown` says why). `others`: images that the VM, or the one that its file defined before, had under
     other names, and those of the same name in other pools and their trash. `volume`: the record of the
-    image's name.
+    image's name. `of_xml`: the paths of disks of its domainXML that the VM would start without.
     """
 
     place: DiskPlace | None = None
@@ -45,6 +45,7 @@ class Past:
     unknown: str = ""
     others: tuple[Old, ...] = ()
     volume: VolumeRecord | None = None
+    of_xml: tuple[str, ...] = ()
 
 
 def moved(past: Past, pool: str, image: str) -> bool:
@@ -116,6 +117,17 @@ def refuse_loss(disk: Disk, pool: str, image: str, past: Past) -> None:
             cure=f"to get it back: {stone.restore}; for a new one, write `replaces: {here}` in the disk",
         )
     _ask(disk, f"the new image {here}", "a new one", past)
+    blank = disk.source is None or disk.source.blank is not None
+    if past.of_xml and blank and not (disk.read_only or disk.replaces):
+        old = past.of_xml[0]
+        is_plain = old.startswith("/") and not old.startswith("/dev/")
+        copy = f", or have it copied: `source: {{import: {old}}}`" if is_plain else ""
+        raise DiskInQuestion(
+            f"disk '{disk.name}' would be the empty image {here}, and its data may be in "
+            f"{' or '.join(past.of_xml)}, which the VM has had by its domainXML",
+            cure=f"to go on with that, name it by `pool` and `image` in the disk{copy}; for an empty one, "
+            f"write `replaces: {here}`",
+        )
 
 
 def refuse_return(disk: Disk, pool: str, image: str, past: Past) -> None:

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from xml.etree import ElementTree
 
-from reconciler.domainxml.read import DomainFacts, describe
+from reconciler.domainxml.read import DomainFacts, covered, describe
 from reconciler.resources.changes import LiveChange, Shape
 from reconciler.resources.domains import (
     AttachedDisk,
@@ -49,6 +49,8 @@ class DummyLifecycle:
         own = _own(request)
         machine = request.machine or f"dummy-{request.spec.machine}-1.0"
         nvram = (request.nvram,) if request.nvram is not None else ()
+        under = {disk.source for disk in covered(own.disks, (disk.name for disk in request.disks))}
+        brought = (path for path in own.writable if path not in under and not (nvram and path == own.nvram))
         document = {
             "cluster_uid": request.cluster_uid,
             "node": request.node,
@@ -68,7 +70,7 @@ class DummyLifecycle:
             uid=request.uid,
             document=json.dumps(document, sort_keys=True),
             machine=machine,
-            writable=(*(d.path for d in (*request.disks, *nvram) if not d.read_only), *own.writable),
+            writable=(*(d.path for d in (*request.disks, *nvram) if not d.read_only), *brought),
             devices=tuple(sorted({*request.devices, *own.addresses})),
             processor=request.processor or _common(request.processors),
         )

@@ -7,7 +7,7 @@ import pytest
 from reconciler.sim.guests.lifecycle import DummyLifecycle
 from reconciler.sim.world import World
 from tests.loops.guests.steps.test_taking_over import UefiCluster
-from tests.loops.people import ROOT, People, pool, vm
+from tests.loops.people import ROOT, People, domain, pool, vm
 
 pytestmark = pytest.mark.slow
 
@@ -84,6 +84,21 @@ def test_those_of_a_node_come_into_a_shared_pool_if_the_vm_has_run_with_them(fir
         start(people, ROOT, scratch)
         people.runs("db", "/files/db.root.raw", "/own/db.scratch.raw", OLD)
         assert people.files.get(OLD).size == size
+
+
+@pytest.mark.parametrize(("file", "size"), [("/files/own.fd", 3), ("", 2), ("/of/another/node.fd", 1)])
+def test_so_do_those_of_a_domain_xml_that_leaves_the_firmware_to_vcl(file, size):
+    with World(seed=3) as world:
+        people = People(world, KeepingCluster)
+        for name, mib in (("old.vars.raw", 1), ("kept.fd", 2), ("own.fd", 3)):
+            people.files.add(f"/files/{name}", size=mib << 20)
+        own = f"<loader type='pflash'>/usr/share/code.fd</loader><nvram>{file}</nvram>"
+        people.save("db", vm("db", ROOT, domainXML=domain(system=own)))
+        people.runs("db", "/files/db.root.raw", *filter(None, [file]))
+        people.save("db", vm("db", ROOT, firmware="uefi"))
+        people.power_cut("db")
+        people.runs("db", "/files/db.root.raw", OLD)
+        assert people.files.get(OLD).size == size << 20
 
 
 def test_when_their_pool_is_gone_a_copy_is_asked_for_and_taken(people):

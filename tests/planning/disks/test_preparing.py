@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from reconciler.planning.disks.preparing import (
@@ -15,6 +17,7 @@ from reconciler.planning.disks.preparing import (
     plan_disk,
     refuse_twice,
     template_place,
+    variables_file,
     writable_names,
 )
 from reconciler.planning.disks.questions import Past
@@ -23,7 +26,7 @@ from reconciler.resources.errors import ImageInUse, ImageMissing
 from reconciler.resources.images import Blank, CloneOf, CopyOf, ImageInfo
 from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.records import VolumeRecord
-from reconciler.resources.virtualmachine import Disk, DiskFormat, VirtualMachineSpec
+from reconciler.resources.virtualmachine import Cpu, Disk, DiskFormat, Firmware, VirtualMachineSpec
 
 GIB = 2**30
 RECORD = VolumeRecord(identity="fs/1", uid="u1", created="2026-01-01T00:00:00Z")
@@ -140,3 +143,17 @@ def test_one_image_twice_in_a_vm_is_refused_unless_it_only_reads() -> None:
         refuse_twice((*reads, writes))
     with pytest.raises(ImageInUse, match="disk 'a' is the same image as a disk of domainXML"):
         refuse_twice((writes, *reads))
+
+
+@pytest.mark.parametrize(
+    ("secure", "firmware", "file"),
+    [
+        ("yes", Firmware.UEFI_SECURE, "/vars.fd"),
+        ("yes", Firmware.UEFI, "/vars.fd"),
+        ("no", Firmware.UEFI_SECURE, None),
+    ],
+)
+def test_variables_without_the_keys_of_secure_boot_will_not_do_for_it(secure, firmware, file):
+    own = f"<domain><os><loader type='pflash' secure='{secure}'/><nvram>/vars.fd</nvram></os></domain>"
+    vm = VirtualMachineSpec(cpu=Cpu(cores=1), memory=2**26, firmware=firmware)
+    assert variables_file(replace(vm, firmware=Firmware.BIOS, domain_xml=own), vm) == file

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Set
 from dataclasses import replace
 
 from reconciler.loops.disks.asking.own_pools import on_other_nodes, refuse_second_of
+from reconciler.loops.disks.vm_disks import own_disks
 from reconciler.loops.host.context import NodeContext
 from reconciler.planning.disks.preparing import NVRAM, pool_of
 from reconciler.planning.disks.questions import Old, Past, moved
@@ -17,7 +18,7 @@ from reconciler.resources.images import ImageInfo
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import SpecRecord, VolumeRecord
-from reconciler.resources.virtualmachine import Disk
+from reconciler.resources.virtualmachine import Disk, VirtualMachineSpec
 
 log = logging.getLogger(__name__)
 
@@ -48,7 +49,8 @@ async def past_of(
     others += on_other_nodes(context, pool, image)
     if volume is None or not volume.trashed:
         others += _purged(context, image)
-    return Past(volume=volume, others=tuple(dict.fromkeys(others)))
+    of_xml = await _left_by_xml(context, record, vm) if vm is not None else ()
+    return Past(volume=volume, others=tuple(dict.fromkeys(others)), of_xml=of_xml)
 
 
 def _came_to_nothing(disk: Disk, place: DiskPlace, past: Past) -> bool:
@@ -92,6 +94,20 @@ async def _under_other_names(context: NodeContext, record: SpecRecord, disk: Dis
             whose = f"disk '{place.disk}' of VM '{before.name}', whose manifest went when this one came"
             found.append(Old(whose=whose, pool=place.pool, image=place.image))
     return tuple(found)
+
+
+async def _left_by_xml(context: NodeContext, record: SpecRecord, vm: VirtualMachineSpec) -> tuple[str, ...]:
+    """The paths of the disks that the VM has had by its domainXML alone, and would start without. They have
+    no records: what it was last started with says it."""
+    views, name = context.views, record.metadata.name
+    before = views.started_with(name, record.metadata.uid)
+    stay = {each for target, path, written in own_disks(vm) if written for each in (target, path)}
+    had = own_disks(before) if before is not None else ()
+    left = {path for target, path, written in had if written and path and not stay & {target, path}}
+    for disk in vm.disks if left else ():
+        info = await look(context, pool_of(disk, views.cluster_spec().default_pool), disk.image_name(name))
+        left -= {info.path if info else None, disk.source.import_path if disk.source else None}
+    return tuple(sorted(left))
 
 
 async def _recorded(context: NodeContext, vm: str, uid: str, named: Set[tuple[str, str]]) -> list[DiskPlace]:
