@@ -77,7 +77,8 @@ class StartRequest:
     """All that a controller needs to define one VM. `machine` is the pinned type, empty at first start.
     `nvram`: its UEFI variables, when they are in a pool; else the controller keeps them on the node.
     `devices`: the addresses of the host's PCI devices that it gets. `processor`: the CPU that was chosen for
-    it before; without one it gets what all of `processors` can do, if any (HostFacts).
+    it before; without one it gets what all of `processors` can do, if any (HostFacts). `formerly`: its
+    name before it was renamed, if it was.
 
     The domain's UUID is `uid`. The four identity fields go into the domain's metadata (SAFETY rule 9).
     """
@@ -94,6 +95,7 @@ class StartRequest:
     devices: tuple[str, ...] = ()
     processor: str = ""
     processors: tuple[str, ...] = ()
+    formerly: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,7 +106,8 @@ class Definition:
 
     `document` is the controller's own text (libvirt: domain XML). `seed`: contents of files that `create`
     writes before it starts the domain (cloud-init), name -> text. `variables`: the file in which this node
-    has kept UEFI variables under the VM's name since an earlier start, if they are to be used.
+    has kept UEFI variables under the VM's name since an earlier start, if they are to be used; one under its
+    former name `create` copies.
     """
 
     name: str

@@ -150,6 +150,25 @@ def test_a_uefi_guest_keeps_its_variables_over_a_restart(node: Any, firmware: st
     assert str(inode) in " ".join(node.claim("efi")["disks"])
 
 
+def test_and_under_a_new_name(node: Any) -> None:
+    node.start()
+    disk = {"name": "data", "size": "1Mi", "image": "kept"}
+    file = node.save("old", firmware="uefi", memory="256Mi", disks=[disk])
+    node.until_phase("old", "Running")
+    assert node.vcl("stop", "old", "--force", "--wait").returncode == 0
+    (variables,) = node.state.rglob("nvram/old.fd")
+    with variables.open("r+b") as opened:
+        opened.seek(-16, 2)  # which the firmware leaves alone until its store is full
+        opened.write(b"an entry to boot")
+    node.write(file.name, file.read_text().replace("name: old", "name: new"))
+    node.until_phase("new", "Running")
+    assert any(
+        variables.with_name("new.fd").samefile(each)
+        for each in Path(f"/proc/{node.qemus('new')[0]}/fd").iterdir()
+    )
+    assert variables.with_name("new.fd").read_bytes().endswith(b"an entry to boot")
+
+
 @pytest.mark.linux
 def test_a_guest_sees_its_cloud_init_seed(node: Any) -> None:
     node.start()

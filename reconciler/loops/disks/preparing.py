@@ -14,12 +14,12 @@ from reconciler.loops.disks.image_holders import refuse_own, refuse_source, refu
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.records import DiskRecords, Placing
 from reconciler.loops.disks.templates import Templates, backend_of
-from reconciler.loops.disks.vm_disks import disks_of, written_by_xml
+from reconciler.loops.disks.variables import kept_variables
+from reconciler.loops.disks.vm_disks import disks_of, formerly, written_by_xml
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.devices import given
 from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.preparing import (
-    NVRAM,
     Attachment,
     DiskAction,
     DiskView,
@@ -32,7 +32,6 @@ from reconciler.planning.disks.preparing import (
     plan_disk,
     pool_of,
     refuse_twice,
-    variables_file,
     writable_names,
 )
 from reconciler.planning.disks.questions import Past
@@ -340,21 +339,10 @@ class DiskWork:
             secure = vm.firmware is Firmware.UEFI_SECURE
             template = facts.secure_nvram_template if secure else facts.nvram_template
             if template:  # otherwise `render` says what is missing, or the controller has none
-                origin = template if runs else await self._kept_variables(record, vm) or template
-                disk = replace(variables[0], source=DiskSource(import_path=origin))
+                kept = None if runs else await kept_variables(context, record, vm, self.definition)
+                disk = replace(variables[0], source=kept or DiskSource(import_path=template))
                 found.append(await self._plan(record, disk, variables=True, asks=not runs))
         return found
-
-    async def _kept_variables(self, record: SpecRecord, vm: VirtualMachineSpec) -> str:
-        """The file of this node with the UEFI variables that the VM has run with; empty when they are an
-        image already, or when it may be of another VM of this name, or for another firmware."""
-        views, meta = self._context.views, record.metadata
-        place = (views.places(meta.name, meta.uid) or {}).get(NVRAM)
-        before = None if place is not None and place.identity else views.started_with(meta.name, meta.uid)
-        file = variables_file(before, vm) if before is not None else None
-        if file == "":
-            return (await self.definition(record, vm)).variables
-        return file if file and is_file(await identity_of(self._context, file)) else ""
 
     async def _plan(
         self, record: SpecRecord, disk: Disk, *, variables: bool = False, asks: bool = True
@@ -435,6 +423,7 @@ class DiskWork:
         pin = context.views.record(keys.pin(name), Pin)
         known = pin if pin is not None and pin.uid == record.metadata.uid else None
         chosen = known.processor if known is not None else ""
+        former = formerly(context.views, record, context.views.vm(name) or vm) if known is None else None
         request = StartRequest(
             name=name,
             uid=record.metadata.uid,
@@ -448,6 +437,7 @@ class DiskWork:
             devices=devices,
             processor=chosen or "",
             processors=self._processors() if chosen == "" else (),
+            formerly=former.name if former is not None else "",
         )
         controller = context.controllers[vm.controller]
         return await controller.lifecycle.render(request, timeout=context.deadlines.act)

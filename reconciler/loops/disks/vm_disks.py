@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from reconciler.domainxml.read import covered, describe_own, describe_xml
 from reconciler.loops.host.context import NodeContext
+from reconciler.loops.store.views import Views
 from reconciler.planning.disks.preparing import NVRAM, nvram_disk, pool_of
 from reconciler.ports.disks import DiskBackend
 from reconciler.resources import keys
@@ -14,6 +15,7 @@ from reconciler.resources.errors import ImageInvalid, ImageMissing, PoolUnavaila
 from reconciler.resources.images import RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import DiskPlace
+from reconciler.resources.records import Former, SpecRecord
 from reconciler.resources.virtualmachine import Disk, VirtualMachineSpec
 
 
@@ -36,6 +38,16 @@ def disks_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> tuple[D
     place = views.record(keys.place(record.metadata.uid, NVRAM), DiskPlace) if record else None
     variables = nvram_disk(vm, pools.seen_by_all(), views.cluster_spec().default_pool, place, pools.specs())
     return vm.disks if variables is None else (*vm.disks, variables)
+
+
+def formerly(views: Views, record: SpecRecord, vm: VirtualMachineSpec) -> Former | None:
+    """The VM that this one is under a new name: it has come for that one, and starts from an image of it."""
+    before, first = record.instead, next((disk for disk in vm.disks if not disk.read_only), None)
+    if before is None or first is None:
+        return None
+    image = (pool_of(first, views.cluster_spec().default_pool), first.image_name(record.metadata.name))
+    places = (views.places(before.name, before.uid) or {}).values()
+    return before if any((place.pool, place.image) == image and not place.left for place in places) else None
 
 
 async def images_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> tuple[NamedImage, ...]:

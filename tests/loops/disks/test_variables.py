@@ -56,6 +56,18 @@ def test_they_stay_when_a_disk_of_one_node_comes_first(people):
     people.runs("db", "/own/db.scratch.raw", "/files/db.root.raw", OLD)
 
 
+@pytest.mark.parametrize(
+    ("answer", "root", "size"), [("image: db.root", "db", 2), ("replaces: files/db.root", "shop", 1)]
+)
+def test_they_come_along_when_the_vm_is_renamed_and_keeps_its_disk(people, answer, root, size):
+    people.files.files[OLD] = replace(people.files.get(OLD), size=2 << 20)
+    people.save("db", vm("shop", ROOT, firmware="uefi"))
+    people.says("shop", "its data may be in files/db.root")
+    people.save("db", vm("shop", f"{ROOT[:-1]}, {answer}}}", firmware="uefi"), wait=120.0)
+    people.runs("shop", f"/files/{root}.root.raw", "/files/shop.nvram.raw")
+    assert people.files.get("/files/shop.nvram.raw").size == size << 20
+
+
 class Keeping(DummyLifecycle):
     """Each node has variables of the VM from some earlier start."""
 

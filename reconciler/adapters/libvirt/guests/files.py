@@ -62,6 +62,10 @@ class Files:
                 return AttachedDisk(name="nvram", path=str(path), format=form, size=size)
         return None
 
+    def named(self, variables: str, name: str) -> Path:
+        """Where the VM of that name has variables such as these."""
+        return Path(self.paths(name).nvram).with_suffix(Path(variables).suffix)
+
     def console_log(self, name: str) -> Path:
         return self.logs / f"{name}.log"
 
@@ -71,6 +75,8 @@ class Files:
         try:
             self.make_directories(definition.document)
             self.trim_log(definition.name)
+            if definition.variables:
+                _copy_once(definition.variables, self.named(definition.variables, definition.name))
             if definition.seed:
                 _make_seed(Path(paths.seed_image), definition.seed, definition.name)
         except OSError as error:
@@ -115,6 +121,15 @@ def _misnamed(variables: Path) -> bool:
     raw variables, but not change their length."""
     with variables.open("rb") as file:
         return file.read(4) == _QCOW2 and os.fstat(file.fileno()).st_size not in _RAW_SIZES
+
+
+def _copy_once(origin: str, path: Path) -> None:
+    if not path.exists():
+        aside = path.with_name(f".{path.name}")
+        shutil.copy(origin, aside)
+        with aside.open("rb") as file:
+            os.fsync(file.fileno())
+        aside.rename(path)
 
 
 def _end(log: Path, limit: int) -> bytes:

@@ -82,9 +82,13 @@ class Lifecycle:
         profile = await self.profile(timeout)
         cpu = await self.processor(request, timeout)
         try:
-            kept = request.nvram or self.files.variables(request.name)
-            made = build(replace(request, processor=cpu, nvram=kept), profile, self.files.paths(request.name))
-            made = replace(made, variables=kept.path if kept and not request.nvram else "")
+            names = () if request.nvram else filter(None, (request.name, request.formerly))
+            kept = next(filter(None, map(self.files.variables, names)), None)
+            own = (
+                replace(kept, path=str(self.files.named(kept.path, request.name))) if kept else request.nvram
+            )
+            made = build(replace(request, processor=cpu, nvram=own), profile, self.files.paths(request.name))
+            made = replace(made, variables=kept.path if kept else "")
             return replace(made, processor=request.processor or cpu)  # less, as a rule, for one run only
         except StartFailed as error:
             message = f"cannot define {request.name}: {error.message}"

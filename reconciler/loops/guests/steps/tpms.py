@@ -11,7 +11,9 @@ import asyncio
 import logging
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
+from typing import Any
 
+from reconciler.loops.disks.vm_disks import formerly
 from reconciler.loops.guests.steps.claims import Job
 from reconciler.loops.host.context import NodeContext
 from reconciler.ports.controller import TpmKeeper
@@ -47,9 +49,13 @@ class Tpms:
             self._running.add(job.name)
 
     async def give(self, job: Job) -> None:
-        """Before the guest starts: what its TPM knew when it last ran, wherever that was. Raises
-        ControllerUnavailable."""
-        kept = self._context.views.record(keys.tpm(job.view.wanted.uid), TpmRecord)
+        """Before the guest starts: what its TPM knew when it last ran, wherever that was and under
+        whichever name. Raises ControllerUnavailable."""
+        views = self._context.views
+        kept = views.record(keys.tpm(job.view.wanted.uid), TpmRecord)
+        if kept is None and job.record is not None and job.vm is not None:
+            former = formerly(views, job.record, job.vm) if _is_asked_for(job.record.spec) else None
+            kept = views.record(keys.tpm(former.uid), TpmRecord) if former is not None else None
         keeper = self._keeper(job.vm.controller) if job.vm is not None else None
         if kept is not None and keeper is not None:
             files = {name: b64decode(content) for name, content in kept.files.items()}
@@ -105,5 +111,8 @@ class Tpms:
         if last is not None and last.uid == uid and last.tpm is not None:
             return last.tpm
         today = job.record.spec if job.record is not None else {}
-        spec = self._context.views.pinned(job.name, uid) or today
-        return bool(spec.get("tpm")) or "<tpm" in spec.get("domainXML", "")
+        return _is_asked_for(self._context.views.pinned(job.name, uid) or today)
+
+
+def _is_asked_for(spec: Mapping[str, Any]) -> bool:
+    return bool(spec.get("tpm")) or "<tpm" in spec.get("domainXML", "")

@@ -12,7 +12,7 @@ from reconciler.sim.scenarios.verbs import ask_to_migrate
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
-from tests.loops.people import vm
+from tests.loops.people import ROOT, pool, vm
 
 
 @pytest.fixture
@@ -54,6 +54,20 @@ def test_it_comes_along_when_the_host_dies(cluster: SimCluster) -> None:
     cluster.world.node(first).power_off()
     second = runs(cluster, "desk", not_on=first)
     assert remembered(cluster, second) == (made, b"2")
+
+
+@pytest.mark.parametrize(
+    ("answer", "starts"), [("image: desk.root", b"2"), ("replaces: files/desk.root", b"1")]
+)
+def test_it_comes_along_when_the_vm_is_renamed_and_keeps_its_disk(
+    cluster: SimCluster, answer, starts
+) -> None:
+    cluster.save("r1", "files.yaml", pool("files", "/files").encode())
+    cluster.save("r1", "desk.yaml", vm("desk", ROOT, tpm="true", nodeSelector="{node: r1}").encode())
+    runs(cluster, "desk")
+    renamed = vm("office", f"{ROOT[:-1]}, {answer}}}", tpm="true", nodeSelector="{node: r2}")
+    cluster.save("r1", "desk.yaml", renamed.encode())
+    assert remembered(cluster, runs(cluster, "office"))[1] == starts
 
 
 def test_the_copy_on_a_host_where_it_ran_before_is_not_taken_for_the_newest(cluster: SimCluster) -> None:
