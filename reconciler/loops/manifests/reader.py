@@ -27,6 +27,7 @@ from reconciler.planning.membership.newer_fields import for_schema
 from reconciler.ports.manifests import ApplyInput
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
+from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import Intent, SpecRecord
 from reconciler.resources.scans import ManifestFile, Scan
 from reconciler.resources.status import ManifestStatus
@@ -117,6 +118,7 @@ class ManifestReader:
                 unreadable_keys.add(key)
             else:
                 objects[key] = StoredObject(record=record, revision=item.revision)
+        places = self._views.records(keys.PLACES, DiskPlace)
         return StoreView(
             files=self._stored_files(),
             objects=objects,
@@ -125,6 +127,7 @@ class ManifestReader:
             unreadable=frozenset(unreadable_keys),
             placed=self._placed(),
             owners=frozenset(keys.owner_of(item.key) for item in self._views.cache.prefix(keys.PLACES)),
+            pools={(keys.owner_of(keys.PLACES + key), it.disk): it.pool for key, it in places.items()},
             absence=self._views.cluster_spec().deletion,
             mixed=0 < self._views.schema() < KEPT_SCHEMA,
         )

@@ -7,6 +7,7 @@ from reconciler.loops.store.views import Views
 from reconciler.planning.disks.own_pools import Place, Unmade, home, unmade
 from reconciler.planning.disks.preparing import pool_of
 from reconciler.resources import keys
+from reconciler.resources.infrastructure import StoragePoolSpec
 from reconciler.resources.kinds import Kind
 from reconciler.resources.places import OwnImages
 from reconciler.resources.records import VolumeRecord
@@ -43,9 +44,12 @@ def _images(views: Views, name: str, vm: VirtualMachineSpec) -> list[Place]:
 
 
 def _recorded(views: Views, place: Place) -> str:
-    """The node that alone has the image."""
+    """The node that alone has the image; none once its pool is said to be shared."""
     volume = views.record(keys.volume(*place), VolumeRecord)
-    return volume.node if volume is not None else ""
+    if volume is None or not volume.node:
+        return ""
+    pool = views.spec(Kind.STORAGE_POOL, place[0], StoragePoolSpec)
+    return "" if pool is not None and pool.directory is not None and pool.directory.shared else volume.node
 
 
 def _member(views: Views, place: Place) -> str:

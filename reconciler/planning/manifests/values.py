@@ -113,8 +113,9 @@ class StoredIntent:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoreView:
     """What the store holds about manifests. `unreadable`: objects whose record this version cannot read.
-    `placed`: the VMs that run, or are about to; `owners`: the uids of those that have disks. `absence`: what
-    the Cluster says about missing files; `mixed`: a node may take a kept VM for deleted."""
+    `placed`: the VMs that run, or are about to; `owners`: the uids of those that have disks; `pools`: those
+    of the disks, by uid and name. `absence`: what the Cluster says about missing files; `mixed`: a node may
+    take a kept VM for deleted."""
 
     files: Mapping[str, StoredFile] = field(default_factory=dict)
     objects: Mapping[ObjectKey, StoredObject] = field(default_factory=dict)
@@ -123,6 +124,7 @@ class StoreView:
     unreadable: frozenset[ObjectKey] = frozenset()
     placed: frozenset[ObjectKey] = frozenset()
     owners: frozenset[str] = frozenset()
+    pools: Mapping[tuple[str, str], str] = field(default_factory=dict)
     absence: AbsencePolicy = field(default_factory=AbsencePolicy)
     mixed: bool = False
 

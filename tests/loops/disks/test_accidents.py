@@ -38,6 +38,17 @@ def test_another_default_pool_is_for_disks_to_come(people: People) -> None:
     people.runs("web", "/files/web.root.raw")
 
 
+def test_the_former_default_pool_outlasts_its_file_while_a_disk_is_in_it(people: People) -> None:
+    people.save("new", pool("new", "/new"))
+    people.save("cluster", default_pool("files"))
+    people.save("web", vm("web", "{name: root, size: 1Gi}"))
+    people.runs("web", "/files/web.root.raw")
+    people.save("cluster", default_pool("new"))
+    people.save("files", None, wait=120.0)
+    people.power_cut("web")
+    people.runs("web", "/files/web.root.raw")
+
+
 def test_a_disk_under_another_name_is_asked_about_and_kept(people: People) -> None:
     people.save("web", vm("web", ROOT))
     people.runs("web", "/files/web.root.raw")

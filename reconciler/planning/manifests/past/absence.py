@@ -126,18 +126,19 @@ def users(store: StoreView) -> Mapping[ObjectKey, list[str]]:
     clusters = (spec for key, spec in specs.items() if key.kind is Kind.CLUSTER)
     default = next(clusters, {}).get("defaultPool", "default")
     found: dict[ObjectKey, list[str]] = defaultdict(list)
-    for key, spec in specs.items():
+    for key, stored in sorted(store.objects.items()):
         if key.kind is Kind.VIRTUAL_MACHINE:
-            for needed in sorted(set(_needs(spec, specs, default))):
+            for needed in sorted(set(_needs(stored.record, store, specs, default))):
                 found[needed].append(key.name)
     return found
 
 
 def _needs(
-    vm: Mapping[str, Any], specs: Mapping[ObjectKey, Mapping[str, Any]], default: str
+    vm: SpecRecord, store: StoreView, specs: Mapping[ObjectKey, Mapping[str, Any]], default: str
 ) -> Iterator[ObjectKey]:
-    for disk in vm.get("disks") or ():
-        for kind, name, _ in disk_references(disk, (), default):
+    for disk in vm.spec.get("disks") or ():
+        pool = store.pools.get((vm.metadata.uid, disk.get("name")), default)
+        for kind, name, _ in disk_references(disk, (), pool):
             yield (key := ObjectKey(kind, name))
             template = specs.get(key, {}) if kind is Kind.IMAGE else {}
             if template.get("image"):

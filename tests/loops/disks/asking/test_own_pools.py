@@ -308,3 +308,16 @@ def test_a_clone_of_an_image_goes_to_the_node_that_has_its_template(people, host
     people.save("debian", document("Image", "debian", "{pool: own, image: golden}").decode())
     people.save("db", vm("db", "{name: root, pool: own, source: {image: debian}}"))
     runs_on(people, host, "/own/db.root.qcow2")
+
+
+@pytest.mark.parametrize("moved", [True, False])
+def test_it_is_free_to_go_once_its_pool_is_shared_and_gets_no_new_disk_if_that_is_not_true(people, moved):
+    has_run_on(people, "r3")
+    if moved:
+        people.files.files[FILE] = people.cluster.hosts["r3"].files.files.pop(FILE)
+    people.save("own", pool("own", "/own"))
+    people.save("db", vm("db", OWN, nodeSelector="{at: r1}"))
+    if moved:
+        runs_on(people, "r1")
+    else:
+        people.says("db", "image 'db.root' was there before")
