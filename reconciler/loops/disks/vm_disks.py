@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from reconciler.domainxml.read import covered, describe_own, describe_xml
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.views import Views
-from reconciler.planning.disks.preparing import NVRAM, nvram_disk, pool_of
+from reconciler.planning.disks.preparing import NVRAM, nvram_disk, pool_of, source_place
 from reconciler.ports.disks import DiskBackend
 from reconciler.resources import keys
 from reconciler.resources.errors import ImageInvalid, ImageMissing, PoolUnavailable
@@ -41,13 +41,22 @@ def disks_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> tuple[D
 
 
 def formerly(views: Views, record: SpecRecord, vm: VirtualMachineSpec) -> Former | None:
-    """The VM that this one is under a new name: it has come for that one, and starts from an image of it."""
+    """The VM that this one is under a new name: it has come for that one, and starts from an image of it, or
+    from a copy of one."""
     before, first = record.instead, next((disk for disk in vm.disks if not disk.read_only), None)
-    if before is None or first is None:
+    if before is None:
         return None
-    image = (pool_of(first, views.cluster_spec().default_pool), first.image_name(record.metadata.name))
+    if first is None:
+        spec = views.started_with(before.name, before.uid)
+        own = [disk for disk in own_disks(vm) if disk[2]]
+        return before if own and spec is not None and own[0] in own_disks(spec) else None
+    default = views.cluster_spec().default_pool
+    its = {
+        (pool_of(first, default), first.image_name(record.metadata.name)),
+        source_place(first, {}, default),
+    }
     places = (views.places(before.name, before.uid) or {}).values()
-    return before if any((place.pool, place.image) == image and not place.left for place in places) else None
+    return before if any((place.pool, place.image) in its and not place.left for place in places) else None
 
 
 async def images_of(context: NodeContext, name: str, vm: VirtualMachineSpec) -> tuple[NamedImage, ...]:

@@ -12,7 +12,7 @@ from reconciler.sim.scenarios.verbs import ask_to_migrate
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.manifests import parse
-from tests.loops.people import ROOT, pool, vm
+from tests.loops.people import ROOT, domain, pool, vm
 
 
 @pytest.fixture
@@ -57,17 +57,29 @@ def test_it_comes_along_when_the_host_dies(cluster: SimCluster) -> None:
 
 
 @pytest.mark.parametrize(
-    ("answer", "starts"), [("image: desk.root", b"2"), ("replaces: files/desk.root", b"1")]
+    ("answer", "starts"),
+    [
+        ("image: desk.root", b"2"),
+        ("replaces: files/desk.root, source: {clone: {image: desk.root}}", b"2"),
+        ("replaces: files/desk.root", b"1"),
+    ],
 )
-def test_it_comes_along_when_the_vm_is_renamed_and_keeps_its_disk(
-    cluster: SimCluster, answer, starts
-) -> None:
+def test_it_comes_along_when_the_vm_is_renamed_and_keeps_its_disk(cluster, answer, starts):
     cluster.save("r1", "files.yaml", pool("files", "/files").encode())
     cluster.save("r1", "desk.yaml", vm("desk", ROOT, tpm="true", nodeSelector="{node: r1}").encode())
     runs(cluster, "desk")
     renamed = vm("office", f"{ROOT[:-1]}, {answer}}}", tpm="true", nodeSelector="{node: r2}")
     cluster.save("r1", "desk.yaml", renamed.encode())
     assert remembered(cluster, runs(cluster, "office"))[1] == starts
+
+
+@pytest.mark.parametrize(("disk", "starts"), [("/dev/vg/desk", b"2"), ("/dev/vg/other", b"1")])
+def test_or_that_of_its_domain_xml(cluster, disk, starts):
+    for name, path, node in (("desk", "/dev/vg/desk", "r1"), ("office", disk, "r2")):
+        text = vm(name, tpm="true", domainXML=domain(path), nodeSelector=f"{{node: {node}}}")
+        cluster.save("r1", "desk.yaml", text.encode())
+        assert runs(cluster, name) == node
+    assert remembered(cluster, "r2")[1] == starts
 
 
 def test_the_copy_on_a_host_where_it_ran_before_is_not_taken_for_the_newest(cluster: SimCluster) -> None:
