@@ -90,8 +90,9 @@ class ImageInfo:
 
     `linked`: a second identity of a file that has further names, or nothing. `path`: absolute, or
     `rbd:POOL[/NAMESPACE]/IMAGE` with its `access`. `backing`: the path of what it is a copy-on-write clone
-    of, or None. `allocated`: bytes it takes, 0 when that is not known. `features`: the storage's words, such
-    as RBD's 'exclusive-lock'. `reverting`: the snapshot that it is to become again, and may be in part.
+    of, or None; `backing_changed`: when that was last written, if it is a file. `allocated`: bytes it takes,
+    0 when that is not known. `features`: the storage's words, such as RBD's 'exclusive-lock'. `reverting`:
+    the snapshot that it is to become again, and may be in part.
     """
 
     name: str
@@ -102,6 +103,7 @@ class ImageInfo:
     allocated: int = 0
     linked: str = ""
     backing: str | None = None
+    backing_changed: str = ""
     access: RbdAccess | None = None
     features: tuple[str, ...] = ()
     reverting: str = ""

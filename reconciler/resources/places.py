@@ -12,6 +12,14 @@ def where(pool: str, image: str) -> str:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Backing:
+    """The file that a clone reads through, and when that was last written."""
+
+    path: str
+    changed: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DiskPlace:
     """Which image a disk of a VM is. Written once, when the disk is made or first used; no default, rename or
     edit changes it.
@@ -20,7 +28,8 @@ class DiskPlace:
     VM when that is purged; one that was there before stays. `parent`: the identity of the image that it is
     built on. `node`: the only one that has it, empty when all see its pool. `left`: the VM has run without
     the disk since. `iso`: as in Disk; a CD holds nobody's data, so another one may take its place.
-    `before`: the record that the disk had, for as long as this image is being made.
+    `before`: the record that the disk had, for as long as this image is being made. `backing`: as it was when
+    the VM first ran on this image; None also where each node has a file of its own by that path.
     """
 
     disk: str
@@ -34,6 +43,7 @@ class DiskPlace:
     left: bool = False
     iso: str | None = None
     before: DiskPlace | None = None
+    backing: Backing | None = None
 
     @property
     def where(self) -> str:

@@ -49,6 +49,7 @@ class SimFile:
     backing: str | None = None
     content: str = ""
     reverting: str = ""
+    changed: str = "2026-01-01T00:00:00Z"
 
 
 @dataclass
@@ -379,6 +380,7 @@ class SimDisks:
 
     def _info(self, image: str, path: str) -> ImageInfo:
         file = self.files.files[path]
+        below = self._host.of(file.backing).files.get(file.backing) if file.backing else None
         return ImageInfo(
             name=image,
             path=path,
@@ -387,6 +389,7 @@ class SimDisks:
             format=file.format,
             allocated=file.allocated,
             backing=file.backing,
+            backing_changed=below.changed if below is not None else "",
             reverting=file.reverting,
         )
 

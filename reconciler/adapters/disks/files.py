@@ -14,6 +14,7 @@ import hashlib
 import os
 import re
 import stat
+import time
 import uuid
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -101,6 +102,7 @@ class PoolDirectory:
             key = identity(descriptor, path)
             size = device_size(descriptor) if stat.S_ISBLK(found.st_mode) else found.st_size
             header = read_header(descriptor, path, size=size, format=suffix_format(name))
+            backing = _backing(path, header)
             return ImageInfo(
                 name=image,
                 path=path,
@@ -109,7 +111,8 @@ class PoolDirectory:
                 format=header.format,
                 allocated=found.st_blocks * 512,
                 linked=linked_identity(descriptor),
-                backing=_backing(path, header),
+                backing=backing,
+                backing_changed=_changed(backing) if backing is not None else "",
                 reverting=_reverting(directory, name),
             )
 
@@ -352,6 +355,11 @@ def _backing(path: str, header: Header) -> str | None:
     if not os.path.exists(below):
         raise ImageInvalid(f"{path} is built on {below}, which is not there", cure="bring it back")
     return below
+
+
+def _changed(path: str) -> str:
+    """In whole seconds, which every file system and every way to copy keeps."""
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(os.stat(path).st_mtime))
 
 
 def _mark(image: str, operation: str) -> str:

@@ -44,10 +44,15 @@ async def _network_key(context: NodeContext, path: str) -> str:
     return f"network/{path}"
 
 
+def directories(context: NodeContext, *, shared: bool) -> tuple[str, ...]:
+    """How the paths in directory pools begin, or in `shared` ones."""
+    pools = [spec.directory for spec in context.pools.specs().values() if spec.directory is not None]
+    return tuple(f"{pool.path.rstrip('/')}/" for pool in pools if pool.shared or not shared)
+
+
 async def files_of_pools(context: NodeContext, paths: Iterable[str], *, shared: bool = False) -> set[str]:
     """The keys of those that lie in a directory pool, or in a `shared` one. Raises DiskError."""
-    pools = [spec.directory for spec in context.pools.specs().values() if spec.directory is not None]
-    within = tuple(f"{pool.path.rstrip('/')}/" for pool in pools if pool.shared or not shared)
+    within = directories(context, shared=shared)
     return {await identity_of(context, path) for path in paths if path.startswith(within)}
 
 

@@ -18,6 +18,7 @@ from reconciler.loops.disks.variables import kept_variables
 from reconciler.loops.disks.vm_disks import disks_of, formerly, written_by_xml
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.devices import given
+from reconciler.planning.disks.backings import require_backing
 from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.preparing import (
     Attachment,
@@ -47,6 +48,7 @@ from reconciler.resources.errors import AlreadyExists, DiskInQuestion, ImageMiss
 from reconciler.resources.images import CloneOf, Holder, ImageInfo, RbdIdentity, RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
+from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import Pin, SpecRecord
 from reconciler.resources.status import DiskStatus, NodeStatus
 from reconciler.resources.virtualmachine import (
@@ -123,7 +125,7 @@ class DiskWork:
                     identities.add(item.template.identity)
             elif not item.disk.read_only:
                 if not runs:
-                    await self._templates.refuse(item.disk, (item.pool, item.image), item.action.info)
+                    await self._refuse_writing(record, item, item.action.info)
                 await record_layers(self._context, item.pool)
                 identities.update(_names_of(item.action.info))
         notes = tuple(p.action.note for p in planned if isinstance(p.action, Use) and p.action.note)
@@ -152,6 +154,12 @@ class DiskWork:
         files = tuple(path for path in written_by_xml(vm) if path in foreign and is_file(foreign[path]))
         prepared = Prepared(uid=uid, generation=generation, identities=held, own=files)
         return Look(prepared=prepared, definition=definition, images=images, notes=notes)
+
+    async def _refuse_writing(self, record: SpecRecord, item: _Planned, info: ImageInfo) -> None:
+        """To a template, or to a clone whose template has changed."""
+        await self._templates.refuse(item.disk, (item.pool, item.image), info)
+        key = keys.place(record.metadata.uid, item.disk.name)
+        require_backing(self._context.views.record(key, DiskPlace), info)
 
     async def make(
         self, record: SpecRecord, vm: VirtualMachineSpec, progress: Callable[[float], None]
@@ -232,7 +240,7 @@ class DiskWork:
                 return Need(keys=tuple(sorted(held)), missing=True)
             case Use(info=info) | Grow(info=info) | Revert(info=info):
                 if not disk.read_only:
-                    await self._templates.refuse(disk, (planned.pool, planned.image), info)
+                    await self._refuse_writing(record, planned, info)
                     await record_layers(self._context, planned.pool)
                     held.update(_names_of(info))
                 held |= await with_former(self._context, held)

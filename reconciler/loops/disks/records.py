@@ -10,17 +10,18 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from reconciler.loops.disks.identities import with_former
+from reconciler.loops.disks.identities import directories, with_former
 from reconciler.loops.disks.image_holders import holders_of
 from reconciler.loops.disks.vm_disks import disks_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.whereabouts import of_older_store
 from reconciler.loops.store.writer import conflicts
+from reconciler.planning.disks.backings import recorded_backing
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, ImageInUse
 from reconciler.resources.images import ImageInfo
 from reconciler.resources.kinds import Kind
-from reconciler.resources.places import BaseRecord, Built, DiskPlace
+from reconciler.resources.places import Backing, BaseRecord, Built, DiskPlace
 from reconciler.resources.records import SpecRecord, VolumeRecord, dump
 from reconciler.resources.virtualmachine import VirtualMachineSpec
 
@@ -149,9 +150,18 @@ class DiskRecords:
         parent = placing.parent or before.parent
         iso = placing.iso if known is None else None  # what somebody has written to is no CD
         after = replace(before, identity=info.identity, parent=parent, left=False, iso=iso, before=None)
+        after = replace(after, backing=None if placing.shared else self._backing(before, info, node))
         if after != stored or of_older_store(context.views, key):
             puts[key] = dump(after)
         return puts
+
+    def _backing(self, before: DiskPlace, info: ImageInfo, node: str) -> Backing | None:
+        """As it is recorded, unless the image is another one, or was built on another file by hand."""
+        if info.backing is None or not info.backing_changed:
+            return None
+        if not (node or info.backing.startswith(directories(self._context, shared=True))):
+            return None
+        return recorded_backing(before, info) or Backing(path=info.backing, changed=info.backing_changed)
 
     def _made(self, record: SpecRecord, volume: VolumeRecord | None, identity: str) -> bool:
         """Whether the image was made for this VM, under another name of the disk, or of the VM perhaps."""

@@ -5,13 +5,16 @@ from __future__ import annotations
 import logging
 
 from reconciler.loops.host.context import NodeContext
+from reconciler.planning.disks.backings import require_backing
 from reconciler.planning.disks.preparing import Template, pool_of, require_pool, template_place
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.snapshots import SnapshotPool
+from reconciler.resources import keys
 from reconciler.resources.errors import DiskError, ImageInUse, ImageMissing
 from reconciler.resources.images import ImageInfo
 from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.kinds import Kind
+from reconciler.resources.places import DiskPlace
 from reconciler.resources.snapshots import ImageSnapshot
 from reconciler.resources.virtualmachine import Disk
 
@@ -23,6 +26,16 @@ def backend_of(context: NodeContext, pool: str) -> DiskBackend:
     pools = context.pools.all()
     require_pool(pool, pools)
     return pools[pool]
+
+
+async def require_backings(context: NodeContext, uid: str) -> None:
+    """Before the images of the VM `uid` are opened anew while its guest may run. Raises ImageInvalid when a
+    template of them has changed, DiskError."""
+    for place in context.views.records(keys.places(uid), DiskPlace).values():
+        if place.backing is not None and not place.left and place.pool in context.pools.all():
+            info = await backend_of(context, place.pool).inspect(place.image, timeout=context.deadlines.disk)
+            if info is not None:
+                require_backing(place, info)
 
 
 class Templates:

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.access.guest_keys import GuestKeys
 from reconciler.loops.disks.preparing import DiskWork
+from reconciler.loops.disks.templates import require_backings
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.workqueue import WorkQueue
 from reconciler.loops.migration.copies import Copies, Here, OpenImages, Sight
@@ -40,6 +41,7 @@ from reconciler.resources.errors import (
     ConflictError,
     ControllerUnavailable,
     DiskError,
+    ImageInvalid,
     MigrationFailed,
     MigrationRefused,
     NotFound,
@@ -390,9 +392,10 @@ class MigrationHost:
             try:
                 if vm is not None:
                     await self._keys.give(here.controller, self._disks.pools_of(record.vm, vm))
+                await require_backings(self._context, record.uid)
                 kept.opened = here
                 kept.door = await here.migrator.let_in(here.guest, other.offer, timeout=timeout)
-            except (MigrationRefused, StartFailed) as error:
+            except (MigrationRefused, StartFailed, ImageInvalid) as error:
                 kept.obstacle = str(error)
                 return False
         return True

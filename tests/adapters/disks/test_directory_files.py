@@ -391,6 +391,19 @@ class TestHalfMadeFiles:
             subprocess.run(["umount", small], check=True)
 
 
+async def test_a_clone_tells_when_its_template_was_written_as_touch_takes_it(
+    backend: DirectoryBackend, pool: Path
+) -> None:
+    template = data(pool / "golden.raw")
+    os.utime(template, (0, 1767225600.9))
+    clone = await make(backend, "a", CloneOf(path=str(template), format=DiskFormat.RAW))
+    assert clone.backing_changed == "2026-01-01T00:00:00Z"
+    data(template)
+    assert await see(backend, "a") != clone
+    subprocess.run(["touch", "-d", clone.backing_changed, template], check=True)
+    assert await see(backend, "a") == clone
+
+
 class TestTrash:
     async def test_what_is_put_aside_is_kept_under_a_number(
         self, backend: DirectoryBackend, pool: Path
