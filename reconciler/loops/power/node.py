@@ -19,9 +19,9 @@ from reconciler.loops.power.flags import FlagsContext, PowerFlags
 from reconciler.loops.power.orders import OrderKeeper
 from reconciler.loops.power.requests import PowerContext, PowerRequests
 from reconciler.loops.power.store import PowerStore
+from reconciler.loops.store.homes import writes_only_on
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer
-from reconciler.planning.disks.preparing import pool_of
 from reconciler.planning.membership.liveness import Sight, heard
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.placement.master import SHUT_DOWN_ALONE
@@ -32,7 +32,6 @@ from reconciler.ports.power import CephFlags, HostSwitch
 from reconciler.resources import keys
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import NodeHealth
-from reconciler.resources.records import VolumeRecord
 from reconciler.resources.shutdowns import PowerWord
 
 
@@ -206,12 +205,8 @@ class NodePower:
         return at_home and claim is not None and claim.paused
 
     def _only_here(self, vm: str) -> bool:
-        views, spec = self._context.views, self._context.views.vm(vm)
-        default = views.cluster_spec().default_pool
-        disks = [disk for disk in spec.disks if not disk.read_only] if spec is not None else []
-        places = (keys.volume(pool_of(disk, default), disk.image_name(vm)) for disk in disks)
-        nodes = [volume.node if volume else "" for volume in (views.record(p, VolumeRecord) for p in places)]
-        return bool(nodes) and set(nodes) == {self._context.node}
+        spec = self._context.views.vm(vm)
+        return spec is not None and writes_only_on(self._context.views, vm, spec, self._context.node)
 
     def _unfinished(self) -> str:
         """An emptied claim needs no proof of the next boot; worth a wait only while the store answers."""

@@ -39,6 +39,12 @@ def homes_of(views: Views, name: str, vm: VirtualMachineSpec) -> tuple[str, ...]
     return tuple(sorted(found - {""}))
 
 
+def writes_only_on(views: Views, name: str, vm: VirtualMachineSpec, node: str) -> bool:
+    """Whether it writes to images, and by their records no other node reaches one of them."""
+    images = zip(vm.disks, _images(views, name, vm), strict=True)
+    return {_recorded(views, place) for disk, place in images if not disk.read_only} == {node}
+
+
 def _images(views: Views, name: str, vm: VirtualMachineSpec) -> list[Place]:
     return [(pool_of(disk, views.cluster_spec().default_pool), disk.image_name(name)) for disk in vm.disks]
 

@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 
 from reconciler.loops.disks.asking.own_pools import PATIENCE, OwnPools
+from reconciler.loops.store.homes import writes_only_on
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
 from reconciler.resources.places import OwnImages
@@ -321,3 +322,12 @@ def test_it_is_free_to_go_once_its_pool_is_shared_and_gets_no_new_disk_if_that_i
         runs_on(people, "r1")
     else:
         people.says("db", "image 'db.root' was there before")
+
+
+def test_nor_is_it_still_taken_for_one_that_no_other_host_could_run(people):
+    """Such a guest is let run to power off while its node is cut off."""
+    has_run_on(people, "r3")
+    views = people.cluster.loops("r3").views
+    assert [host for host in HOSTS if writes_only_on(views, "db", views.vm("db"), host)] == ["r3"]
+    people.save("own", pool("own", "/own"))
+    assert not writes_only_on(views, "db", views.vm("db"), "r3")
