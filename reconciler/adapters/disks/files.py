@@ -358,7 +358,7 @@ def _backing(path: str, header: Header) -> str | None:
 
 
 def _changed(path: str) -> str:
-    """In whole seconds, which every file system and every way to copy keeps."""
+    """In whole seconds: a copy that keeps the time may not keep more of it."""
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(os.stat(path).st_mtime))
 
 

@@ -30,8 +30,9 @@ class Unmade:
     former: Place | None = None
 
     def asked(self, own: Collection[str]) -> set[Place]:
-        """What nodes are to look for: its name in each of their `own` pools, and its source."""
-        sources = {self.source} if self.source is not None and self.source[0] in own else set()
+        """What nodes are to look for: its name in each of their `own` pools, and its source; with that the
+        image itself, which needs no source once it is there."""
+        sources = {self.source, self.image} if self.source is not None and self.source[0] in own else set()
         return {(pool, self.image[1]) for pool in own} | sources
 
 

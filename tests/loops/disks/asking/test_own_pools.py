@@ -311,6 +311,27 @@ def test_a_clone_of_an_image_goes_to_the_node_that_has_its_template(people, host
     runs_on(people, host, "/own/db.root.qcow2")
 
 
+def template_on_r3(people):
+    put(people, "r3", path="/own/golden.raw")
+    people.save("debian", document("Image", "debian", "{pool: own, image: golden}").decode())
+    return "{name: root, pool: files, format: raw, source: {image: debian}}"
+
+
+@pytest.mark.parametrize("host", ["r1", "r2"])
+def test_the_source_of_an_image_that_is_made_takes_it_nowhere(people, host):
+    disk = template_on_r3(people)
+    people.files.add("/files/db.root.raw", size=1 << 30)
+    people.save("db", vm("db", disk, nodeSelector=f"{{at: {host}}}"))
+    runs_on(people, host, "/files/db.root.raw")
+
+
+def test_nor_is_a_guest_stopped_for_the_source_of_a_disk_that_it_is_to_get(people):
+    people.save("db", vm("db", ROOT, nodeSelector="{at: r1}"))
+    people.runs("db", "/files/db.root.raw")
+    people.save("db", vm("db", ROOT, template_on_r3(people).replace("root", "data")), wait=60.0)
+    assert (people.home("db"), people.disks("db")) == ("r1", ("/files/db.root.raw",))
+
+
 @pytest.mark.parametrize("moved", [True, False])
 def test_it_is_free_to_go_once_its_pool_is_shared_and_gets_no_new_disk_if_that_is_not_true(people, moved):
     has_run_on(people, "r3")
