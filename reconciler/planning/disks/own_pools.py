@@ -74,13 +74,17 @@ def home(disk: Unmade, said: Mapping[str, OwnImages], bound: str = "") -> str:
     return ""
 
 
-def refuse_second(disk: Disk, image: str, have: Sequence[str], silent: Sequence[str]) -> None:
+def refuse_second(
+    disk: Disk, image: str, have: Sequence[str], silent: Sequence[str], members: Collection[str]
+) -> None:
     """The image POOL/IMAGE is about to be made in a pool of this node. Raises DiskInQuestion when other nodes
     `have` one of that name, or are `silent` since a store was put back that may have forgotten it."""
     if disk.replaces == image or not (have or silent):
         return
     there = f"is on {' and on '.join(have)}" if have else f"may be on {' or '.join(silent)}, not heard since"
     keep = "send the VM there with a `nodeSelector`" if have else "start vcld there"
+    if have and not set(have).intersection(members):
+        keep = "let that host join again, by any name, or put a copy into a node's pool"
     raise DiskInQuestion(
         f"disk '{disk.name}' would be a new image {image} on this node, and one of that name {there}",
         cure=f"to go on with that one, {keep}; for a new one, write `replaces: {image}` in the disk",

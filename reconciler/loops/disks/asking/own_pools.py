@@ -14,6 +14,7 @@ from reconciler.planning.disks.questions import Old
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, DiskError, ImageInvalid, StoreError
 from reconciler.resources.kinds import Kind
+from reconciler.resources.membership import Member
 from reconciler.resources.places import OwnImages, where
 from reconciler.resources.records import Session, dump
 from reconciler.resources.virtualmachine import Disk
@@ -141,18 +142,23 @@ class Answers:
 
 def on_other_nodes(context: NodeContext, pool: str, image: str) -> list[Old]:
     """Images of the same name in other pools."""
-    said = own_images(context.views)
     return [
         Old(whose=f"of the same name, on node {node}", pool=other, image=image)
-        for other in _own(context)
-        for node in holders(said, (other, image))
-        if other != pool and node != context.node
+        for other in context.pools.own()
+        for node in _having(context, (other, image))
+        if other != pool
     ]
+
+
+def _having(context: NodeContext, place: Place) -> list[str]:
+    """The other nodes that have said so, deleted ones too: such a host may come back under another name."""
+    said = context.views.records(keys.OWN_IMAGES, OwnImages)
+    return [node for node in holders(said, place) if node != context.node]
 
 
 def refuse_second_of(context: NodeContext, vm: str, disk: Disk, pool: str, image: str) -> None:
     """Raises DiskInQuestion when another node has, or may have, what this one is about to make."""
-    if pool in _own(context):
-        have = [node for node in holders(own_images(context.views), (pool, image)) if node != context.node]
+    if pool in context.pools.own():
         silent = context.whereabouts.never_heard(vm) if context.whereabouts is not None else ()
-        refuse_second(disk, where(pool, image), have, silent)
+        members = context.views.records(keys.MEMBERS, Member)
+        refuse_second(disk, where(pool, image), _having(context, (pool, image)), silent, members)

@@ -164,6 +164,21 @@ def test_one_that_was_heard_has_said_what_it_has_before_it_went_off(people):
     runs_on(people, "r3")
 
 
+def test_and_that_counts_after_it_was_deleted_to_be_renamed(people):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.put_back(backup)
+    people.world.node("r3").stop()
+    people.world.run_for(20.0)
+    ask_to_forget(people.cluster, "r1", "r3")
+    people.save("db", vm("db", OWN))
+    people.says("db", "one of that name is on r3", "let that host join again")
+    people.cluster.rename("r3", "store1")
+    people.world.node("r3").start()
+    people.runs("db", FILE)
+    assert (people.home("db"), having(people)) == ("store1", ["r3"])
+
+
 def test_a_host_that_is_merely_off_keeps_no_new_vm_from_starting(people):
     people.world.node("r3").power_off()
     people.world.run_for(20.0)
