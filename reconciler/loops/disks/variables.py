@@ -8,11 +8,12 @@ from reconciler.loops.disks.asking.past import look
 from reconciler.loops.disks.identities import identity_of
 from reconciler.loops.disks.vm_disks import formerly
 from reconciler.loops.host.context import NodeContext
+from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.preparing import NVRAM, variables_file
 from reconciler.planning.guests.whereabouts import is_file
 from reconciler.resources.domains import Definition
 from reconciler.resources.records import SpecRecord
-from reconciler.resources.virtualmachine import CloneSource, DiskSource, VirtualMachineSpec
+from reconciler.resources.virtualmachine import CloneSource, Disk, DiskSource, VirtualMachineSpec
 
 Define = Callable[[SpecRecord, VirtualMachineSpec], Awaitable[Definition]]
 
@@ -23,7 +24,7 @@ async def kept_variables(
     """Those that it has run with, under its former name too. None when they are its image already, or when
     they may be of another VM of this name, or for another firmware. Raises DiskError, and as `define`."""
     views, meta = context.views, record.metadata
-    place = (views.places(meta.name, meta.uid) or {}).get(NVRAM)
+    place = in_force(Disk(name=NVRAM), (views.places(meta.name, meta.uid) or {}).get(NVRAM))
     if place is not None and place.identity:
         return None
     before = views.started_with(meta.name, meta.uid)

@@ -16,7 +16,8 @@ from reconciler.resources.places import Backing, DiskPlace
 
 def recorded_backing(place: DiskPlace | None, info: ImageInfo) -> Backing | None:
     """What the record says of the file that this image is built on, if it is of both."""
-    known = place.backing if place is not None and place.identity == info.identity else None
+    places = place.with_earlier if place is not None else ()
+    known = next((each.backing for each in places if each.identity == info.identity), None)
     return known if known is not None and known.path == info.backing else None
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from reconciler.domainxml.building.machine import sets_up_uefi
 from reconciler.domainxml.read import describe_own
+from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.questions import (
     ANEW,
     Past,
@@ -263,6 +264,7 @@ def nvram_disk(
     home = next((pool_of(disk, default_pool) for disk in vm.disks if not disk.read_only), default_pool)
     if not sets_up_uefi(vm) or any(disk.name == NVRAM for disk in vm.disks):
         return None
+    place = in_force(Disk(name=NVRAM), place)
     if home not in shared and (place is None or place.left):
         return None
     if place is None:

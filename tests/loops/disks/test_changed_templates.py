@@ -41,6 +41,15 @@ def test_the_vm_does_not_start_before_the_old_one_is_back(people):
     people.runs("db", CLONE)
 
 
+def test_nor_after_a_failed_copy_in_its_place_was_taken_back(people):
+    copy = "{name: root, image: other, replaces: files/db.root, source: {import: /srv/none.raw}}"
+    people.save("db", vm("db", copy))
+    people.power_cut("db")
+    people.says("db", "/srv/none.raw")
+    people.save("db", vm("db", DISK))
+    people.says("db", f"is built on {GOLDEN} as of {THEN}")
+
+
 def test_it_runs_on_and_is_not_migrated(people):
     home = people.home("db")
     ask_to_migrate(people.cluster, "r1", "db")

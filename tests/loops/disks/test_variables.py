@@ -50,6 +50,15 @@ def test_they_are_found_when_their_pool_has_another_name(people):
     assert OLD not in people.files.files, "they are still the VM's own"
 
 
+def test_they_are_back_when_a_failed_copy_in_their_place_is_taken_back(people):
+    start(
+        people, ROOT, "{name: nvram, image: other, replaces: files/db.nvram, source: {import: /srv/none.fd}}"
+    )
+    people.says("db", "/srv/none.fd")
+    start(people, ROOT)
+    people.runs("db", "/files/db.root.raw", OLD)
+
+
 def test_they_stay_when_a_disk_of_one_node_comes_first(people):
     people.save("own", pool("own", "/own", shared=False))
     start(people, "{name: scratch, size: 1Gi, pool: own}", ROOT)
