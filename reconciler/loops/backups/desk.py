@@ -13,10 +13,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from reconciler.loops.disks.templates import require_backing_of
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.snapshots.desk import SnapshotDesk
 from reconciler.loops.snapshots.works import Work, Works
-from reconciler.planning.disks.backings import require_backing
 from reconciler.planning.snapshots.gathering import VmSnapshot
 from reconciler.ports.backup_runner import BackupRunner
 from reconciler.resources import keys
@@ -39,7 +39,6 @@ from reconciler.resources.errors import (
 )
 from reconciler.resources.images import RBD
 from reconciler.resources.kinds import Kind
-from reconciler.resources.places import DiskPlace
 from reconciler.resources.quantity import human_bytes
 from reconciler.resources.records import EventType, dump
 from reconciler.resources.status import NodeStatus
@@ -193,9 +192,7 @@ class BackupDesk:
             info = await pools[pool].inspect(image, timeout=self._context.deadlines.disk)
             if info is None:
                 raise ImageMissing(f"the image {disk.image} is gone")
-            require_backing(
-                self._context.views.record(keys.place(record.metadata.uid, disk.name), DiskPlace), info
-            )
+            require_backing_of(self._context, record.metadata.uid, disk.name, info)
             disks.append(
                 BackupDisk(
                     name=disk.name,

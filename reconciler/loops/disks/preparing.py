@@ -13,12 +13,11 @@ from reconciler.loops.disks.identities import identity_of, with_former
 from reconciler.loops.disks.image_holders import refuse_own, refuse_source, refuse_unheard, refuse_written
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.disks.records import DiskRecords, Placing
-from reconciler.loops.disks.templates import Templates, backend_of
+from reconciler.loops.disks.templates import Templates, backend_of, require_backing_of
 from reconciler.loops.disks.variables import kept_variables
 from reconciler.loops.disks.vm_disks import disks_of, formerly, written_by_xml
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.host.devices import given
-from reconciler.planning.disks.backings import require_backing
 from reconciler.planning.disks.places import in_force
 from reconciler.planning.disks.preparing import (
     Attachment,
@@ -48,7 +47,6 @@ from reconciler.resources.errors import AlreadyExists, DiskInQuestion, ImageMiss
 from reconciler.resources.images import CloneOf, Holder, ImageInfo, RbdIdentity, RbdName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
-from reconciler.resources.places import DiskPlace
 from reconciler.resources.records import Pin, SpecRecord
 from reconciler.resources.status import DiskStatus, NodeStatus
 from reconciler.resources.virtualmachine import (
@@ -158,8 +156,7 @@ class DiskWork:
     async def _refuse_writing(self, record: SpecRecord, item: _Planned, info: ImageInfo) -> None:
         """To a template, or to a clone whose template has changed."""
         await self._templates.refuse(item.disk, (item.pool, item.image), info)
-        key = keys.place(record.metadata.uid, item.disk.name)
-        require_backing(self._context.views.record(key, DiskPlace), info)
+        require_backing_of(self._context, record.metadata.uid, item.disk.name, info)
 
     async def make(
         self, record: SpecRecord, vm: VirtualMachineSpec, progress: Callable[[float], None]

@@ -28,6 +28,11 @@ def backend_of(context: NodeContext, pool: str) -> DiskBackend:
     return pools[pool]
 
 
+def require_backing_of(context: NodeContext, uid: str, disk: str, info: ImageInfo) -> None:
+    """Raises ImageInvalid when the template of that disk of the VM `uid` has changed; `info`: its image."""
+    require_backing(context.views.record(keys.place(uid, disk), DiskPlace), info)
+
+
 async def require_backings(context: NodeContext, uid: str) -> None:
     """Before the images of the VM `uid` are opened anew while its guest may run. Raises ImageInvalid when a
     template of them has changed, DiskError."""

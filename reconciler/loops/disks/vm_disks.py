@@ -3,9 +3,10 @@ network disks that its own domainXML brings along. One answer for whoever claims
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from reconciler.domainxml.read import covered, describe_own, describe_xml
+from reconciler.domainxml.read import DiskFacts, covered, describe_own, describe_xml
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.views import Views
 from reconciler.planning.disks.preparing import NVRAM, nvram_disk, pool_of, source_place
@@ -87,14 +88,18 @@ def written_by_xml(vm: VirtualMachineSpec) -> tuple[str, ...]:
 def own_disks(vm: VirtualMachineSpec) -> list[tuple[str, str, bool]]:
     """Those of its domainXML: target, path, and whether the guest writes to it. It does not to a CD, nor to
     one that a disk of the spec goes over."""
-    disks = describe_own(vm.domain_xml).disks
+    return _own(vm, describe_own(vm.domain_xml).disks)
+
+
+def _own(vm: VirtualMachineSpec, disks: Sequence[DiskFacts]) -> list[tuple[str, str, bool]]:
     under = covered(disks, (disk.name for disk in vm.disks))
     return [(own.target or own.alias, own.source, not (own.read_only or own in under)) for own in disks]
 
 
 def own_network_disks(vm: VirtualMachineSpec) -> tuple[tuple[str, str, bool], ...]:
     """Those of its `own_disks` and its UEFI variables that are in a Ceph."""
-    disks = [*own_disks(vm), (NVRAM, describe_own(vm.domain_xml).nvram, True)]
+    facts = describe_own(vm.domain_xml)
+    disks = [*_own(vm, facts.disks), (NVRAM, facts.nvram, True)]
     return tuple(disk for disk in disks if RbdName.parse(disk[1]) is not None)
 
 

@@ -82,11 +82,13 @@ class Lifecycle:
         profile = await self.profile(timeout)
         cpu = await self.processor(request, timeout)
         try:
-            names = () if request.nvram else filter(None, (request.name, request.formerly))
-            kept = next(filter(None, map(self.files.variables, names)), None)
-            own = (
-                replace(kept, path=str(self.files.named(kept.path, request.name))) if kept else request.nvram
-            )
+            own, kept = request.nvram, None
+            if own is None:
+                kept = self.files.variables(request.name)
+                if kept is None and request.formerly:
+                    kept = self.files.variables(request.formerly)
+            if kept is not None:  # where `create` has them
+                own = replace(kept, path=str(self.files.named(kept.path, request.name)))
             made = build(replace(request, processor=cpu, nvram=own), profile, self.files.paths(request.name))
             made = replace(made, variables=kept.path if kept else "")
             return replace(made, processor=request.processor or cpu)  # less, as a rule, for one run only
