@@ -5,7 +5,9 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import signal
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -147,3 +149,24 @@ def test_an_image_directory_that_vanishes_starts_nothing_anew(node: Any) -> None
     node.until_phase("web", "Running")
     status = json.loads(node.vcl("cluster", "status", "-o", "json").stdout)
     assert status["problems"] == []
+
+
+def test_a_clone_does_not_start_on_a_template_that_a_download_went_over(node: Any) -> None:
+    template = node.root / "debian.raw"
+    template.write_bytes(bytes(1 << 20))
+    node.start()
+    image = {"apiVersion": "vcl/v1", "kind": "Image", "metadata": {"name": "debian"}}
+    node.write("debian.yaml", json.dumps({**image, "spec": {"path": str(template), "format": "raw"}}))
+    node.boot("web", disks=[{"name": "data", "source": {"image": "debian"}}])
+    assert node.vcl("stop", "web", "--force", "--wait").returncode == 0
+    disk = (node.images / "web.data.qcow2").read_bytes()
+
+    template.write_bytes(b"\1" * (1 << 20))
+    assert node.vcl("start", "web").returncode == 0
+    said = node.until_said("web", str(template), "the disk is damaged")
+    assert node.qemus("web") == []
+    assert (node.images / "web.data.qcow2").read_bytes() == disk
+
+    template.write_bytes(bytes(1 << 20))
+    subprocess.run(shlex.split(said[said.index("touch -d") :].partition(";")[0]), check=True)
+    node.until_printed("web", "vcl-guest: booted web", times=2)

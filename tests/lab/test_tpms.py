@@ -31,3 +31,18 @@ def test_one_that_the_stores_copy_has_replaced_comes_back_as_the_manual_says(pro
     proof.until(lambda: "desk" in node.virsh("list", "--name", "--state-running"), "it runs again")
     assert certificate(desk) == newer
     proof.end("desk", "other")
+
+
+def test_it_goes_with_a_vm_that_is_renamed_and_starts_on_another_host(proof):
+    def folder(node, vm):
+        return proof.nodes[node].host.files / TPMS / proof.nodes[node].virsh("domuuid", vm).strip()
+
+    proof.spread({"desk": "r2"}, also="  tpm: true\n  nodeSelector: {node: r2}\n")
+    node, before, counted = proof.nodes["r1"], certificate(folder("r2", "desk")), proof.last("desk").last
+    text = (node.manifests / "desk.yaml").read_text().replace("desk", "office").replace("r2", "r3")
+    node.save("desk.yaml", text.replace("size: 4Mi", "image: desk.data"))
+    proof.until(lambda: proof.homes("office") == ["r3"] and not proof.homes("desk"), "it runs renamed")
+    assert proof.count("office")["office"].found >= counted
+    assert certificate(folder("r3", "office")) == before
+    proof.end("office")
+    proof.lab.storage.remove("desk.data")
