@@ -17,8 +17,11 @@ from reconciler.resources.virtualmachine import DiskFormat
 
 SHORT_SECONDS = 60.0
 """For what takes no longer with a larger image."""
+WALK_SECONDS = 3600.0
+"""For what reads all of an image's tables, which may lie all over a slow disk."""
 
 _PERCENT = re.compile(rb"\((\d+\.\d+)/100%\)")
+_PART = re.compile(rb"\{[^{}]*\}")
 
 
 class QemuImg:
@@ -53,13 +56,31 @@ class QemuImg:
 
     async def needed(self, source: str, source_format: DiskFormat) -> int:
         """About how many bytes a copy takes: what is allocated, not what the guest sees."""
-        done = await self._run("measure", "--output=json", "-f", source_format, "-O", "qcow2", source)
+        command = ("measure", "--output=json", "-f", source_format, "-O", "qcow2", source)
+        done = await self._run(*command, timeout=WALK_SECONDS)
         return int(json.loads(done.output)["required"])
 
     async def extents(self, source: str, source_format: DiskFormat) -> tuple[tuple[int, int], ...]:
-        """Offset and length of what may hold other data than zeros."""
-        done = await self._run("map", "--output=json", "-f", source_format, source)
-        return tuple((part["start"], part["length"]) for part in _whole(done) if part["data"])
+        """Offset and length of what may hold other data than zeros, in order; neighbours are one.
+
+        The map of an image that a guest has used has a part for nearly each cluster, so it is read as it
+        comes. What is preallocated, as virt-manager does it, is both `data` and `zero` there."""
+        found: list[tuple[int, int]] = []
+        rest = b""
+
+        def read(piece: bytes) -> None:
+            nonlocal rest
+            whole, brace, rest = (rest + piece).rpartition(b"}")
+            for part in map(json.loads, _PART.findall(whole + brace)):
+                if part["data"] and not part["zero"]:
+                    start, end = part["start"], part["start"] + part["length"]
+                    if found and sum(found[-1]) == start:
+                        start = found.pop()[0]
+                    found.append((start, end - start))
+
+        command = ("map", "--output=json", "-f", source_format, source)
+        await self._run(*command, timeout=WALK_SECONDS, on_output=read)
+        return tuple(found)
 
     async def _run(
         self,
@@ -80,18 +101,6 @@ class QemuImg:
         if done.status != 0:
             raise translate(words[0], words[-1], done)
         return done
-
-
-def _whole(done: Finished) -> list[dict[str, int]]:
-    """The JSON that a program printed. Raises ImageInvalid when it was cut: it printed too much."""
-    try:
-        found: list[dict[str, int]] = json.loads(done.output)
-    except ValueError as error:
-        raise ImageInvalid(
-            "qemu-img map: the image is too fragmented to be read",
-            cure="make it whole: qemu-img convert -O qcow2 OLD NEW",
-        ) from error
-    return found
 
 
 def translate(verb: str, path: str, done: Finished) -> DiskError:

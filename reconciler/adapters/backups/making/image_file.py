@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
-import json
 import subprocess
 import tempfile
 import threading
@@ -12,9 +12,9 @@ from pathlib import Path
 
 from reconciler.adapters.backups.making.raw_file import RawFileSource
 from reconciler.adapters.disks.nbd import NbdReader
+from reconciler.adapters.disks.qemu_img import QemuImg
 from reconciler.planning.backups.changes import Change
 from reconciler.ports.backups import BackupSource
-from reconciler.resources.errors import ImageInvalid
 from reconciler.resources.virtualmachine import DiskFormat
 
 _START_SECONDS = 15.0
@@ -70,11 +70,7 @@ def image_file(path: str, format: DiskFormat, image: str) -> Iterator[BackupSour
         finally:
             raw.close()
         return
-    command = ["qemu-img", "map", "--output=json", "-f", format, path]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise ImageInvalid(f"{path} cannot be read: {done.stderr.strip()}")
-    extents = [(part["start"], part["length"], True) for part in json.loads(done.stdout) if part["data"]]
+    extents = [(start, length, True) for start, length in asyncio.run(QemuImg().extents(path, format))]
     with tempfile.TemporaryDirectory(prefix="vcl-backup-") as scratch:
         socket = Path(scratch, "nbd")
         words = ["--read-only", f"--shared={_READERS}", "--persistent", f"--format={format}"]
