@@ -12,6 +12,7 @@ from pathlib import Path
 
 import libvirt
 
+from reconciler.adapters.host.files import sync_directory
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.workers import Ticket
 from reconciler.adapters.libvirt.guests.looking.details import set_mark
@@ -188,11 +189,7 @@ def _keep(domain: libvirt.virDomain, path: Path) -> None:
             file.flush()
             os.fsync(file.fileno())
         scratch.replace(path)
-        folder = os.open(path.parent, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+        sync_directory(path.parent)
     except OSError as error:
         raise ControllerError(
             f"cannot keep the definition of {domain.name()} in {path}: {error.strerror}",

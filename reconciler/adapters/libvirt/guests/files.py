@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from reconciler.adapters.host import selinux
+from reconciler.adapters.host.files import sync_directory
 from reconciler.adapters.libvirt.firmware import variables_size
 from reconciler.domainxml.building.build import GuestPaths
 from reconciler.domainxml.building.seed import SEED_LABEL
@@ -130,6 +131,7 @@ def _copy_once(origin: str, path: Path) -> None:
         with aside.open("rb") as file:
             os.fsync(file.fileno())
         aside.rename(path)
+        sync_directory(path.parent)
 
 
 def _end(log: Path, limit: int) -> bytes:
