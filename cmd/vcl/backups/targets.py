@@ -43,6 +43,10 @@ def opened(ctx: typer.Context, target: str, directory: str, key: str) -> tuple[M
     from reconciler.adapters.backups.target import MountedTarget
     from reconciler.adapters.backups.vcl_restore import read_key
 
+    if directory and target:
+        warn("--target is not used: --dir says where the backups are")
+    if key and not directory:
+        warn("--key is not used without --dir: a BackupTarget has its own `keyFile`")
     spec = {"directory": directory, "keyFile": key} if directory else target_spec(ctx, target)
     return MountedTarget(Path(spec["directory"])), guarded(lambda: read_key(spec.get("keyFile") or ""))
 

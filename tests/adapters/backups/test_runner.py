@@ -103,7 +103,7 @@ class TestProcessRunner(BackupRunnerContract):
         place = MountedTarget(self.place)
         backup = Backup(place, f"backups/{made.id}.vcl", None)
         for name in ("back.raw", "back.qcow2"):
-            to_file(backup, "root", place, tmp_path / name, lambda done: None)
+            await asyncio.to_thread(to_file, backup, "root", place, tmp_path / name, lambda done: None)
             same = ["qemu-img", "compare", "-f", "raw", self.image, "-F", name[5:], tmp_path / name]
             subprocess.run(same, check=True)
         with pytest.raises(RestoreError, match="is there already"):

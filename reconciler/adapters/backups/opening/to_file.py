@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import subprocess
+import asyncio
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 from tempfile import NamedTemporaryFile
@@ -16,6 +17,9 @@ from reconciler.adapters.backups.vcl_restore import (
     raw_file,
     restore,
 )
+from reconciler.adapters.disks.qemu_img import QemuImg
+from reconciler.resources.errors import DiskError
+from reconciler.resources.virtualmachine import DiskFormat
 
 Tell = Callable[[float], object]
 
@@ -26,23 +30,26 @@ def to_file(backup: Backup, disk: str, files: Files, path: Path, tell: Tell) -> 
     size = backup.size(disk)
     backup.check()
 
-    def fill(output: RawFile) -> None:
-        restore(backup, disk, files, output, progress=lambda done: tell(done / max(1, size)))
+    def fill(output: RawFile, share: float) -> None:
+        restore(backup, disk, files, output, progress=lambda done: tell(share * done / max(1, size)))
 
     if path.suffix != ".qcow2":
         with raw_file(str(path), size) as output:
-            fill(output)
+            fill(output, 1.0)
         return
     if path.exists():
         raise RestoreError(f"{path} is there already", "name a new file")
+    if not shutil.which("qemu-img"):
+        raise RestoreError(f"{path} takes qemu-img, which is not installed", "install it, or name a raw file")
     with (
         new_file(str(path)) as partial,
         NamedTemporaryFile(suffix=".partial", prefix=f"{path.name}.", dir=Path(partial).parent) as raw,
     ):
-        fill(RawFile(raw.fileno(), size))
-        how = ["-f", "raw", "-O", "qcow2", "-t", "writeback"]
-        # Both paths are absolute: qemu-img takes '-a' for an option and 'a:b' for a protocol.
-        command = ["qemu-img", "convert", *how, raw.name, partial]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise RestoreError(f"cannot make {path}: {done.stderr.strip()}")
+        fill(RawFile(raw.fileno(), size), 0.5)
+        copy = QemuImg().copy(
+            raw.name, DiskFormat.RAW, partial, DiskFormat.QCOW2, lambda done: tell(0.5 + done / 2)
+        )
+        try:
+            asyncio.run(copy)
+        except DiskError as error:
+            raise RestoreError(f"cannot make {path}: {error.message}", error.cure) from error

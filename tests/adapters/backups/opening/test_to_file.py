@@ -63,9 +63,22 @@ def test_a_conversion_that_fails_leaves_no_file(place: Path, tmp_path: Path, mon
     failing.write_text('#!/bin/sh\nfor last; do :; done\necho half >"$last"\necho no space >&2\nexit 1\n')
     failing.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    with pytest.raises(RestoreError, match=r"cannot make web\.qcow2: no space"):
+    with pytest.raises(RestoreError, match=r"cannot make web\.qcow2: .*no space"):
         restore_to(Path("web.qcow2"))
     assert os.listdir(place) == []
+
+
+def test_the_conversion_is_half_of_the_progress(place: Path) -> None:
+    told = []
+    restore_to(Path("web.qcow2"), tell=told.append)
+    assert told == sorted(told)
+    assert (told[0], told[-1]) == (0.5, 1.0)
+
+
+def test_without_qemu_img_a_qcow2_file_is_not_begun(place: Path, monkeypatch) -> None:
+    monkeypatch.setenv("PATH", str(place))
+    with pytest.raises(RestoreError, match="not installed; install it, or name a raw file"):
+        restore_to(Path("web.qcow2"), tell=lambda share: pytest.fail("it has begun"))
 
 
 def test_a_device_is_written_over(device: Path) -> None:

@@ -42,6 +42,14 @@ def test_a_backup_of_a_wrong_clock_is_not_silently_the_newest(kept: Path, tmp_pa
     assert f"warning: {made.id} is dated in the future" in capsys.readouterr().err
 
 
+def test_a_flag_that_does_nothing_is_told_of(kept: Path, capsys) -> None:
+    assert main(["backup", "list", "--dir", str(kept), "--target", "nas"]) == 0
+    assert "warning: --target is not used" in capsys.readouterr().err
+    nobody = str(kept / "no.sock")
+    assert main(["--socket", nobody, "backup", "verify", "--key", "old.key"]) != 0
+    assert "warning: --key is not used without --dir" in capsys.readouterr().err
+
+
 def serve(kept: Path, socket: Path) -> list[str]:
     return [sys.executable, "-m", "vcl.main", "backup", "serve", "web1", str(socket), "--dir", str(kept)]
 
