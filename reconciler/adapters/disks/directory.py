@@ -11,9 +11,9 @@ import contextlib
 import os
 import shlex
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import TypeVar, assert_never
+from typing import Any, TypeVar, assert_never
 
 from reconciler.adapters.disks.file_output import FileOutput
 from reconciler.adapters.disks.file_snapshots import FileSnapshots
@@ -220,9 +220,10 @@ class DirectoryBackend:
                     raise ImageInvalid(f"an image of {size} bytes cannot be made")
                 await self._qemu_img.create(path, format, whole_sectors(size))
             case CopyOf(path=origin, size=size):
-                await self._copy(await self._source(origin, None), path, format, size, progress)
+                source = await usable_source(origin, None, self._qemu_img, self._call)
+                await self._copy(source, path, format, size, progress)
             case CloneOf(path=origin, format=said, size=size):
-                source = await self._source(origin, said)
+                source = await usable_source(origin, said, self._qemu_img, self._call)
                 if format is DiskFormat.RAW:  # a raw file cannot refer to another one
                     await self._copy(source, path, format, size, progress)
                 else:
@@ -253,17 +254,6 @@ class DirectoryBackend:
         finally:
             if raw != path:
                 await asyncio.shield(self._call(lambda: self._directory.discard(os.path.basename(raw))))
-
-    async def _source(self, path: str, format: DiskFormat | None) -> Source:
-        """The file to copy or clone, which nobody may be writing. Raises DiskError."""
-        source = await self._call(lambda: find_source(path, format))
-        writers = await self._call(lambda: with_file(path, holders))
-        if writers:
-            raise ImageInUse(
-                f"{path} is being written by {writers[0].description}",
-                cure="wait until that is done, or stop it",
-            )
-        return source
 
     async def _copy(
         self, source: Source, path: str, format: DiskFormat, size: int | None, progress: Progress
@@ -303,6 +293,25 @@ class DirectoryBackend:
             path = self._directory.path
             cure = "look at the storage below the pool (a dead NFS server?)"
             raise PoolUnavailable(f"{path} did not answer within {timeout:g} s", cure=cure) from error
+
+
+async def usable_source(
+    path: str,
+    format: DiskFormat | None,
+    qemu_img: QemuImg,
+    on_thread: Callable[[Callable[[], Any]], Awaitable[Any]],
+) -> Source:
+    """The file to copy or clone, which is whole and which nobody may be writing. Raises DiskError."""
+    source: Source = await on_thread(lambda: find_source(path, format))
+    writers = await on_thread(lambda: with_file(path, holders))
+    if writers:
+        raise ImageInUse(
+            f"{path} is being written by {writers[0].description}",
+            cure="wait until that is done, or stop it",
+        )
+    if source.format is DiskFormat.QCOW2:
+        await qemu_img.require_whole(path)
+    return source
 
 
 def require_reader(reader: BackupReader | None) -> BackupReader:

@@ -13,6 +13,7 @@ import errno
 import hashlib
 import os
 import re
+import shlex
 import stat
 import time
 import uuid
@@ -217,7 +218,8 @@ def find_source(path: str, format: DiskFormat | None) -> Source:
     with storage_errors(path), open_file(path) as descriptor:
         found = os.fstat(descriptor)
         if not stat.S_ISREG(found.st_mode):
-            raise ImageInvalid(f"{path} is not a file")
+            cure = f"copy it into one: qemu-img convert -f raw -O qcow2 {shlex.quote(path)} NEW.qcow2"
+            raise ImageInvalid(f"{path} is not a file", cure=cure if stat.S_ISBLK(found.st_mode) else "")
         trusted = in_pool(path)
         read = read_header if trusted else read_source
         header = read(descriptor, path, size=found.st_size, format=format or suffix_format(path))

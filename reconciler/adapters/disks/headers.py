@@ -9,6 +9,7 @@ The layout: docs/interop/qcow2.txt of QEMU.
 from __future__ import annotations
 
 import os
+import shlex
 import struct
 from dataclasses import dataclass
 
@@ -25,12 +26,23 @@ _FIRST_READ = 4096
 
 _OTHERS = {
     b"KDMV": "VMDK",
+    b"# Disk DescriptorFile": "VMDK",
     b"vhdxfile": "VHDX",
     b"QED\0": "QED",
     b"conectix": "VHD",
     b"<<< ": "VDI",
     b"LUKS\xba\xbe": "LUKS",
 }
+_PACKED = {
+    (0, b"\xfd7zXZ\0"): "unxz",
+    (0, b"\x1f\x8b\x08"): "gunzip",
+    (0, b"\x28\xb5\x2f\xfd"): "unzstd",
+    (4, b"1AY&SY"): "bunzip2",
+    (0, b"PK\3\4"): "unzip",
+    (0, b"7z\xbc\xaf\x27\x1c"): "7z x",
+    (257, b"ustar"): "tar xf",
+}
+"""How images are downloaded: what stands where in such a file, and the command that unpacks it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,16 +86,21 @@ def read_header(descriptor: int, path: str, *, size: int, format: DiskFormat | N
 
 def read_source(descriptor: int, path: str, *, size: int, format: DiskFormat | None) -> Header:
     """As `read_header`, for a file that a person asks to copy or clone: its content may decide, since what
-    is made of it gets a name that says the format. Other hypervisors' formats are refused by name."""
+    is made of it gets a name that says the format. Archives and other hypervisors' formats are refused."""
     start = os.pread(descriptor, _FIRST_READ, 0)
     if format is DiskFormat.RAW and start.startswith(MAGIC) and not path.endswith(".raw"):
         raise ImageInvalid(f"{path} is said to be raw, but is a qcow2 image", cure="say `format: qcow2`")
     if format is None and start.startswith(MAGIC):
         format = DiskFormat.QCOW2
+    word = shlex.quote(path)
     for magic, name in _OTHERS.items():
         if start.startswith(magic) and format is None:
-            cure = f"convert it: qemu-img convert -O qcow2 {path} {path}.qcow2"
+            cure = f"convert it: qemu-img convert -O qcow2 {word} {word}.qcow2"
             raise ImageInvalid(f"{path} is a {name} image, which vcl does not read", cure=cure)
+    for (at, magic), unpack in _PACKED.items():
+        if start.startswith(magic, at) and format is None:
+            cure = f"name what is in it, after: {unpack} {word}; or rename it to .raw if it is meant as it is"
+            raise ImageInvalid(f"{path} is packed, and no disk image", cure=cure)
     return read_header(descriptor, path, size=size, format=format or DiskFormat.RAW)
 
 

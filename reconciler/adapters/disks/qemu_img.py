@@ -1,4 +1,4 @@
-"""qemu-img, as four verbs in our words; its messages become our errors here.
+"""qemu-img, in our words; its messages become our errors here.
 
 Invariant: every format is given, so qemu-img never probes, and every path is absolute, so that none is read
 as a protocol (`nbd:...`, `json:{...}`).
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Callable
 
 from reconciler.adapters.host.subprocesses import Finished, run
@@ -60,6 +61,17 @@ class QemuImg:
         done = await self._run(*command, timeout=WALK_SECONDS)
         return int(json.loads(done.output)["required"])
 
+    async def require_whole(self, source: str) -> None:
+        """Raises ImageInvalid when the tables of a qcow2 file name clusters behind its end, which QEMU reads
+        as zeros without a word. Other findings, such as the counts that a crash leaves, harm no reader."""
+        done = await self._run("check", "-f", "qcow2", source, timeout=WALK_SECONDS, must_succeed=False)
+        if "exceeding the end of the file" in done.errors:
+            raise ImageInvalid(
+                f"{source} is cut off: some of its data is missing",
+                cure="copy or download it again; to take what is left of it: "
+                f"qemu-img convert --salvage -O qcow2 {shlex.quote(source)} NEW.qcow2",
+            )
+
     async def extents(self, source: str, source_format: DiskFormat) -> tuple[tuple[int, int], ...]:
         """Offset and length of what may hold other data than zeros, in order; neighbours are one.
 
@@ -87,6 +99,7 @@ class QemuImg:
         *words: str,
         timeout: float | None = SHORT_SECONDS,
         on_output: Callable[[bytes], None] | None = None,
+        must_succeed: bool = True,
     ) -> Finished:
         command = [self._program, *words]
         try:
@@ -98,7 +111,7 @@ class QemuImg:
             raise DiskError(f"cannot run {self._program}: {error}") from error
         except TimeoutError as error:
             raise PoolUnavailable(f"{self._program} {words[0]} did not end within {timeout:g} s") from error
-        if done.status != 0:
+        if done.status != 0 and must_succeed:
             raise translate(words[0], words[-1], done)
         return done
 

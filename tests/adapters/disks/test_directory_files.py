@@ -3,6 +3,8 @@
 import asyncio
 import fcntl
 import os
+import shlex
+import shutil
 import signal
 import struct
 import subprocess
@@ -280,12 +282,55 @@ class TestHostileImages:
             with pytest.raises(ImageInvalid, match=r"a\.qcow2"):
                 await see(backend, "a")
 
-    @pytest.mark.parametrize("format", ["vmdk", "vdi", "vhdx"])
+    @pytest.mark.parametrize("how", [(), ("-c",)], ids=["plain", "compressed"])
+    async def test_nothing_is_made_of_a_download_that_broke_off(
+        self, backend: DirectoryBackend, tmp_path: Path, how: tuple[str, ...]
+    ) -> None:
+        raw, path = tmp_path / "cloud.raw", tmp_path / "cloud.img"
+        raw.write_bytes(os.urandom(MIB).hex().encode())
+        qemu_img("convert", *how, "-O", "qcow2", raw, path)
+        os.truncate(path, MIB)
+        for content in (CopyOf(path=str(path)), CloneOf(path=str(path), format=DiskFormat.QCOW2)):
+            with pytest.raises(ImageInvalid, match="is cut off: some of its data is missing") as refused:
+                await make(backend, "a", content)
+        assert await see(backend, "a") is None
+        subprocess.run(shlex.split(refused.value.cure.partition(": ")[2]), cwd=tmp_path, check=True)
+        assert (await make(backend, "a", CopyOf(path=str(tmp_path / "NEW.qcow2")))).size == 2 * MIB
+
+    async def test_the_image_of_a_qemu_that_was_killed_is_copied(
+        self, backend: DirectoryBackend, tmp_path: Path
+    ) -> None:
+        path = tmp_path / "web.qcow2"
+        qemu_img("create", "-q", "-f", "qcow2", "-o", "lazy_refcounts=on", path, 8 * MIB)
+        subprocess.run(
+            ["qemu-io", "-c", "write -q 1M 1M", "-c", "flush", "-c", "sigraise 9", path], check=False
+        )
+        assert subprocess.run(["qemu-img", "check", path], capture_output=True, check=False).returncode == 2
+        qemu_img("compare", path, (await make(backend, "a", CopyOf(path=str(path)))).path)
+
+    @pytest.mark.parametrize(
+        ("format", "unpack"),
+        [("xztar", "unxz"), ("gztar", "gunzip"), ("bztar", "bunzip2"), ("zip", "unzip"), ("tar", "tar xf")],
+    )
+    async def test_a_download_that_is_still_packed_is_no_raw_disk_unless_its_name_says_so(
+        self, backend: DirectoryBackend, tmp_path: Path, format: str, unpack: str
+    ) -> None:
+        inside = data(tmp_path / "disk.raw").name
+        path = shutil.make_archive(str(tmp_path / "my cloud"), format, tmp_path, inside)
+        with pytest.raises(ImageInvalid, match=f"is packed.*{unpack} '{path}'"):
+            await make(backend, "a", CopyOf(path=path))
+        os.rename(path, f"{path}.raw")
+        await make(backend, "a", CopyOf(path=f"{path}.raw"))
+
+    @pytest.mark.parametrize(
+        ("format", "options"),
+        [("vmdk", ()), ("vmdk", ("-o", "subformat=monolithicFlat")), ("vdi", ()), ("vhdx", ())],
+    )
     async def test_other_hypervisors_images_are_named(
-        self, backend: DirectoryBackend, tmp_path: Path, format: str
+        self, backend: DirectoryBackend, tmp_path: Path, format: str, options: tuple[str, ...]
     ) -> None:
         path = tmp_path / "appliance"
-        qemu_img("create", "-q", "-f", format, path, 8 * MIB)
+        qemu_img("create", "-q", "-f", format, *options, path, 8 * MIB)
         with pytest.raises(ImageInvalid, match=f"{format.upper()} image.*qemu-img convert"):
             await make(backend, "a", CopyOf(path=str(path)))
 

@@ -18,9 +18,7 @@ from typing import Any, TypeVar, assert_never
 
 import rados
 
-from reconciler.adapters.disks.directory import require_reader, whole_sectors, with_file
-from reconciler.adapters.disks.files import find_source
-from reconciler.adapters.disks.holders import holders as file_holders
+from reconciler.adapters.disks.directory import require_reader, usable_source, whole_sectors, with_file
 from reconciler.adapters.disks.identity import identity as file_identity
 from reconciler.adapters.disks.qemu_img import QemuImg
 from reconciler.adapters.disks.rbd import blocklist, guests, snapshots
@@ -314,14 +312,8 @@ class RbdBackend:
                 lambda stop: self._copy_image(name, partial, size, progress, stop)
             )
             return
-        source = await self._call(lambda: find_source(origin, said))
-        writers = await self._call(lambda: with_file(origin, file_holders))
-        if writers:
-            raise ImageInUse(
-                f"{origin} is being written by {writers[0].description}",
-                cure="wait until that is done, or stop it",
-            )
-        async with file_source(source, self._qemu_img, lambda work: self._call(work)) as opened:
+        source = await usable_source(origin, said, self._qemu_img, self._call)
+        async with file_source(source, self._qemu_img, self._call) as opened:
             await self._copiers.call_to_the_end(
                 lambda stop: self._write(opened, origin, partial, size, progress, stop)
             )

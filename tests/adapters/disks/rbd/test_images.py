@@ -18,7 +18,7 @@ import rbd
 
 from reconciler.adapters.disks.rbd import Clusters, RbdBackend
 from reconciler.ports.disks import DiskBackend
-from reconciler.resources.errors import ImageInUse, PoolUnavailable
+from reconciler.resources.errors import ImageInUse, ImageInvalid, PoolUnavailable
 from reconciler.resources.images import Blank, CloneOf, CopyOf, Holder, ImageInfo, PoolCapacity
 from reconciler.resources.infrastructure import RbdPool
 
@@ -186,6 +186,16 @@ async def test_a_copy_has_the_data_and_only_that(backend: RbdBackend, context: A
         with rbd.Image(context, name, read_only=True) as opened:
             assert opened.read(9 * MIB, 8192) == raw.read_bytes()[9 * MIB : 9 * MIB + 8192]
             assert touched(opened) == [8 * MIB]
+
+
+async def test_a_file_whose_copy_broke_off_is_not_imported(backend: RbdBackend, tmp_path: Path) -> None:
+    raw, cut = tmp_path / "origin.raw", tmp_path / "origin.qcow2"
+    raw.write_bytes(b"data" * MIB)
+    subprocess.run(["qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, cut], check=True)
+    cut.write_bytes(cut.read_bytes()[: 2 * MIB])
+    with pytest.raises(ImageInvalid, match="is cut off"):
+        await make(backend, "a", CopyOf(path=str(cut)))
+    assert await backend.inspect("a", timeout=SECONDS) is None
 
 
 async def test_what_an_operation_left_behind_is_removed_when_it_begins_again(
