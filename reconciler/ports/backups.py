@@ -34,7 +34,8 @@ class BackupSource(Protocol):
     def read(self, offset: int, length: int) -> bytes: ...
 
     def data(self) -> Iterator[Change]:
-        """What may be other than zeros, in order."""
+        """What may be other than zeros, in order. One of no length, here and in `changes`, tells how far a
+        long search has come."""
         ...
 
     def changes(self, since: str) -> Iterator[Change] | None:

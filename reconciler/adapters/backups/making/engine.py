@@ -24,7 +24,7 @@ from reconciler.adapters.backups.making.publishing import Vanished, publish
 from reconciler.adapters.backups.making.stretches import StretchWriter
 from reconciler.adapters.backups.vcl_restore import Backup, Blocks, Damaged, Plain, RestoreError, check_block
 from reconciler.planning.backups.batches import GATHERED, batches
-from reconciler.planning.backups.changes import KEPT, STRETCH, ZERO, by_stretch
+from reconciler.planning.backups.changes import KEPT, STRETCH, ZERO, Change, by_stretch
 from reconciler.ports.backups import BackupSource, BackupTarget
 from reconciler.resources.backups import BackupMade
 from reconciler.resources.errors import BackupDamaged, BackupError, InvalidInput, SourceDiffers
@@ -117,7 +117,7 @@ class _Run:
             done = 0
             for disk, source in self._disks.items():
                 text.begin(disk)
-                for number, lines in self._lines(disk, source, base):
+                for number, lines in self._lines(disk, source, base, done):
                     text.add(lines)
                     self._meter.reached(done + min(source.size, (number + 1) * STRETCH))
                 done += source.size
@@ -154,8 +154,17 @@ class _Run:
             "manifest": subject.manifest,
         }
 
-    def _lines(self, disk: str, source: BackupSource, base: Backup | None) -> Iterator[tuple[int, str]]:
-        """The lines of a disk's list, in order, and the last stretch that they are about."""
+    def _searched(self, changes: Iterator[Change], done: int) -> Iterator[Change]:
+        for change in changes:
+            if not change[1]:
+                self._meter.reached(done + change[0])
+            yield change
+
+    def _lines(
+        self, disk: str, source: BackupSource, base: Backup | None, done: int
+    ) -> Iterator[tuple[int, str]]:
+        """The lines of a disk's list, in order, and the last stretch that they are about. `done`: the bytes
+        of the disks before it."""
         before = _same_image(disk, source, base)
         old = base.lines(disk) if base and before else iter(())
         changes = source.changes(before["snapshot"]) if before and before["snapshot"] else None
@@ -169,9 +178,10 @@ class _Run:
             compare=compare,
         )
         rest = ZERO if changes is None else KEPT
+        found = self._searched(source.data() if changes is None else changes, done)
         planned = batches(
             old,
-            by_stretch(source.data() if changes is None else changes, source.size, rest=rest),
+            by_stretch(found, source.size, rest=rest),
             before=before["size"] if before else 0,
             now=source.size,
             known=changes is not None,

@@ -32,6 +32,7 @@ class Meter:
         self._total = total
         self._clock = clock
         self._began = self._free = clock()
+        self._done = 0
         self._told = float("-inf")
         self._lock = threading.Lock()
         self.count = 0
@@ -54,8 +55,9 @@ class Meter:
             raise BackupStopped("it was given up by the one who asked for it")
 
     def reached(self, done: int) -> None:
-        """So many bytes of the disks are dealt with."""
+        """So many bytes of the disks are dealt with, or more: the search for data is ahead of the reading."""
         now = self._clock()
+        self._done = done = max(done, self._done)
         if now - self._told < _EVERY and done < self._total:
             return
         self._told = now

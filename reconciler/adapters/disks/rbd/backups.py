@@ -51,15 +51,13 @@ class RbdSnapshotSource:
 
     def _changes(self, since: str | None) -> Iterator[Change]:
         for start in range(0, self.size, _WINDOW):
+            end = min(start + _WINDOW, self.size)
             found: list[Change] = []
             with self._errors():
                 self._opened.diff_iterate(
-                    start,
-                    min(_WINDOW, self.size - start),
-                    since,
-                    lambda *change, found=found: found.append(change),
+                    start, end - start, since, lambda *change, found=found: found.append(change)
                 )
-            yield from found
+            yield from found or [(end, 0, False)]
 
 
 class RbdOutput:

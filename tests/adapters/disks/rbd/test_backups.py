@@ -143,3 +143,22 @@ def test_osds_that_stop_in_the_middle_end_the_backup_and_the_next_one_succeeds(
         made = back_up(target, subject(1), {"root": source})
         assert restored(target, made.id) == source.read(0, source.size)
     hasty.close()
+
+
+def test_the_progress_goes_on_where_a_disk_has_nothing_to_read(
+    images: Images, context: Any, monkeypatch
+) -> None:
+    monkeypatch.setattr("reconciler.adapters.disks.rbd.backups._WINDOW", 16 * MIB)
+    monkeypatch.setattr("reconciler.adapters.backups.making.meter._EVERY", 0.0)
+    rbd.RBD().create(context, "a", 64 * MIB)
+    target, told = SimTarget(), []
+    with rbd.Image(context, "a") as opened:
+        for day in range(2):
+            opened.write(b"day%d" % day, 0)
+            opened.create_snap(f"day{day}")
+            told.clear()
+            effort = Effort(progress=lambda progress: told.append(progress.done // MIB))
+            with snapshot_source(images, "a", f"day{day}") as source:
+                back_up(target, subject(day), {"root": source}, effort=effort)
+            assert told == sorted(told)
+            assert {32, 48, 64} <= set(told)
