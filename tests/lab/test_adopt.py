@@ -317,6 +317,10 @@ def test_a_uefi_guest_on_a_file_keeps_its_variables_where_libvirt_put_them(opera
     # The libvirtd of tests has a /var/lib/libvirt of its own: vcld knows the file by its path.
     assert any(disk.endswith(nvram.strip("/").replace("/", "|")) for disk in claimed), claimed
     assert len([disk for disk in claimed if not disk.startswith("name/")]) == 1
+    taken = node.vcl("snapshot", "create", "efi", "s")  # of a disk that has no alias of vcl's
+    assert taken.returncode == 0, taken.stderr
+    assert (images / ".efi@s.qcow2").exists()
+    assert node.qemus("efi") == [pid]
     assert node.vcl("stop", "efi", "--force", "--wait").returncode == 0
     assert node.vcl("start", "efi").returncode == 0
     node.until_phase("efi", "Running")

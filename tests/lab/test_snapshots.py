@@ -79,6 +79,24 @@ def test_the_disks_of_a_guest_that_writes_are_in_order_at_its_snapshot(
     back_to(node, least, most)
 
 
+def test_a_uefi_guest_in_a_shared_directory_has_its_variables_in_its_snapshot(node: Any) -> None:
+    node.start()
+    (node.root / "nfs").mkdir()
+    spec = {"type": "directory", "directory": {"path": str(node.root / "nfs"), "shared": True}}
+    pool = {"apiVersion": "vcl/v1", "kind": "StoragePool", "metadata": {"name": "nfs"}, "spec": spec}
+    node.write("nfs.yaml", json.dumps(pool))
+    disks = [{**COUNT, "pool": "nfs"}]
+    node.save("web", {"cpu": {"cores": 1}, "memory": "256Mi", "firmware": "uefi", "disks": disks})
+    node.until_phase("web", "Running")
+    told = node.vcl("snapshot", "create", "web", "s")
+    assert told.returncode == 0, told.stderr
+    paths = {disk["name"]: disk["path"] for disk in snapshots(node)[0]["disks"]}
+    assert set(paths) == {"count", "nvram"}
+    subprocess.run(["qemu-img", "convert", "-O", "raw", paths["nvram"], node.root / "then.fd"], check=True)
+    assert (node.root / "then.fd").read_bytes()[40:44] == b"_FVH"
+    node.until_phase("web", "Running")
+
+
 @pytest.mark.ceph
 def test_a_guest_on_ceph_goes_back_to_a_snapshot(node: Any, files: dict[str, Any], private_ceph: Any) -> None:
     node.start()

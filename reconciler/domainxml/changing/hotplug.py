@@ -1,7 +1,7 @@
 """The XML of single devices, for a running domain: what is to come, what is to go, what is to be otherwise.
 
-Pure: from the live XML and the wanted definition. Invariant: a device is recognised by vcl's own name for it
-(its alias), never by its position.
+Pure: from the live XML and the wanted definition. Invariant: a device that comes or goes is recognised by vcl's
+own name for it (its alias), never by its position.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from reconciler.domainxml.building.sources import place_of
 from reconciler.domainxml.elements import child, children, drop, ensure, in_bytes, set_memory, whole_mib
 from reconciler.domainxml.names import DISK_ALIAS, NIC_ALIAS, named_by, next_target
 from reconciler.domainxml.parse import parse, serialize
-from reconciler.domainxml.read import describe
+from reconciler.domainxml.read import covered, describe
 from reconciler.resources.changes import Shape
 
 PLUGGABLE = ("virtio", "scsi", "usb")
@@ -78,11 +78,10 @@ def memory_room(live: str, size: int) -> MemoryRoom:
 
 
 def disk_target(live: str, name: str) -> str:
-    """The target, such as 'vdb', of the running domain's disk of that name; '' when it has none. Raises
-    DomainXmlInvalid."""
-    disk = _disk(parse(live).root, name)
-    target = child(disk, "target") if disk is not None else None
-    return target.get("dev", "") if target is not None else ""
+    """The target, such as 'vdb', of the running domain's disk of that name; '' when it has none. One that was
+    adopted, or has an alias of the user's, answers as it does to the spec. Raises DomainXmlInvalid."""
+    disks = [disk for disk in describe(parse(live).root).disks if disk.name in ("", name)]
+    return next((disk.target for disk in covered(disks, (name,))), "")
 
 
 def to_attach(live: str, wanted: str, name: str) -> tuple[str, ...]:

@@ -12,6 +12,7 @@ from reconciler.loops.disks.image_holders import refuse_unheard, refuse_written
 from reconciler.loops.disks.vm_disks import images_of, own_network_disks
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.homes import homes_of
+from reconciler.planning.disks.preparing import NVRAM
 from reconciler.planning.snapshots.gathering import Gathered, VmImage, VmSnapshot, gather
 from reconciler.ports.disks import DiskBackend
 from reconciler.ports.snapshots import SnapshotPool
@@ -34,11 +35,13 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """An image, and the pool that keeps its snapshots. `files`: a guest that has it open must stand still."""
+    """An image, and the pool that keeps its snapshots. `files`: a guest that has it open must stand still.
+    `variables`: of its UEFI, and so no disk to its hypervisor."""
 
     image: VmImage
     pool: SnapshotPool
     files: bool
+    variables: bool
 
 
 class SnapshotImages:
@@ -68,14 +71,17 @@ class SnapshotImages:
 
     async def of(self, vm: str) -> tuple[Kept, ...]:
         """Those that the VM writes to, as it runs, or as it would start. Raises DiskError."""
-        found = [each for each in await images_of(self._context, vm, self.spec(vm)) if each.written]
+        spec = self.spec(vm)
+        found = [each for each in await images_of(self._context, vm, spec) if each.written]
         pools, kept = self._context.pools.all(), []
         for each in found:
             backend = pools.get(each.pool)
             if each.problem or backend is None:
                 raise PoolUnavailable(each.problem or f"the pool '{each.pool}' is not on this node")
             image = VmImage(disk=each.disk, pool=each.pool, image=each.image)
-            kept.append(Kept(image, _require_snapshots(each.pool, backend), files=backend.network is None))
+            variables = each.disk == NVRAM and all(disk.name != NVRAM for disk in spec.disks)
+            pool = _require_snapshots(each.pool, backend)
+            kept.append(Kept(image, pool, files=backend.network is None, variables=variables))
         return tuple(kept)
 
     def spec(self, vm: str) -> VirtualMachineSpec:

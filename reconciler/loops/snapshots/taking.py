@@ -115,7 +115,8 @@ class Taking:
     ) -> _Still:
         """In the VM's turn: it stands still until this returns."""
         domain, claim = _require_at_rest(job, self._context.node)
-        copied = tuple([kept for kept in images if kept.files and not await self._at_once(kept)])
+        slow = [kept for kept in images if kept.files and not await self._at_once(kept)]
+        copied = tuple(kept for kept in slow if not kept.variables)  # those are small: the guest waits
         taken = [kept for kept in images if kept not in copied]
         places = await self._places(job, copied, wanted.name)
         level, reason = Level.CRASH, "it was suspended"

@@ -70,6 +70,21 @@ def test_a_disk_that_comes_takes_a_free_target_and_no_part_in_booting(define: De
     assert hotplug.disk_target(running, "new") == ""
 
 
+@pytest.mark.parametrize(
+    ("name", "target"),
+    [("vda", "vda"), ("data", "vdb"), ("vdb", "vdd"), ("new", "vdc"), ("vdc", ""), ("x", "")],
+)
+def test_a_disk_of_an_adopted_guest_is_found_as_its_manifest_names_it(name: str, target: str) -> None:
+    disks = {
+        "vda": "<alias name='virtio-disk0'/>",
+        "vdb": "<alias name='ua-mine'/><serial>data</serial>",
+        "vdc": "<alias name='ua-disk-new'/>",
+        "vdd": "<alias name='ua-disk-vdb'/>",
+    }
+    devices = "".join(f"<disk><target dev='{dev}'/>{more}</disk>" for dev, more in disks.items())
+    assert hotplug.disk_target(f"<domain><devices>{devices}</devices></domain>", name) == target
+
+
 def test_the_first_disk_on_scsi_brings_its_controller(define: Define) -> None:
     scsi = Disk(name="new", bus=DiskBus.SCSI)
     wanted = define(disks=(scsi,)).document

@@ -15,7 +15,7 @@ from reconciler.resources.domains import PauseReason
 from reconciler.resources.records import Intent
 from reconciler.sim.ceph import SimCeph
 from reconciler.sim.clock import LoopClock
-from reconciler.sim.controller import DummyController
+from reconciler.sim.controller import DummyController, DummyOptions
 from reconciler.sim.disks import SimDisks, SimFiles
 from reconciler.sim.guests.guests import Guest
 from reconciler.sim.rbd import SimRbd
@@ -52,7 +52,8 @@ class Files(SimDisks):
 class OneNode:
     def __init__(self, clock: Clock | None = None) -> None:
         self.ceph, self.files = SimCeph(), SimFiles()
-        self.controller = DummyController()
+        self.files.add("/OVMF_VARS.fd", size=528 << 10)
+        self.controller = DummyController(options=DummyOptions(nvram_template="/OVMF_VARS.fd"))
         self.rbd, self.directory = Ceph(self.ceph), Files(self.files)
         self.node = SimNode(
             MemoryStore(),

@@ -19,6 +19,7 @@ from reconciler.resources.errors import (
     PoolUnavailable,
 )
 from reconciler.resources.images import RbdName
+from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Intent
 from reconciler.resources.snapshots import Level
 from reconciler.sim.guests.guests import Faults, GuestFaults
@@ -156,6 +157,26 @@ async def test_files_that_share_no_blocks_are_copied_by_the_hypervisor_while_the
     world.write_file("/pool/web.root.qcow2", "later")
     assert (await asking).level is Level.FILESYSTEM
     assert world.files.files["/pool/.web.root@s.qcow2"].content == "then"
+
+
+@pytest.mark.parametrize("own", [False, True], ids=["variables", "a disk of their name"])
+async def test_uefi_variables_are_copied_by_the_pool_while_the_guest_is_suspended(
+    world: OneNode, own: bool
+) -> None:
+    """To the hypervisor they are no disk."""
+    paused = {}
+
+    async def look(image: str) -> None:
+        paused[image] = world.guest().pause is not PauseReason.NONE
+
+    shared = {"type": "directory", "directory": {"path": "/pool", "shared": True}}
+    await world.node.apply("files", shared, Kind.STORAGE_POOL)
+    await world.run(LOCAL, *([{**LOCAL, "name": "nvram"}] if own else []), firmware="uefi")
+    world.files.shares, world.directory.before = False, look
+    await world.take()
+    await world.goes_on()
+    assert paused == ({} if own else {"web.nvram": True})
+    assert await world.names() == ["s"]
 
 
 async def test_a_copy_that_breaks_off_leaves_nothing(world: OneNode) -> None:
