@@ -160,6 +160,7 @@ def test_why_a_guest_was_not_let_in_comes_with_what_to_do(message: str, cure: st
             "RbdDriverMissing",
         ),
         (1, "internal error: error connecting: Operation not permitted", "CephRefused"),
+        (1, "internal error: cannot read image start for probe: Operation not permitted", "CephRefused"),
         (66, "Secret not found: no secret with matching uuid '5157a111'", "CephRefused"),
         (9, "operation failed: something nobody has seen", "StartFailed"),
     ],

@@ -44,7 +44,8 @@ def needed_caps(user: str, pool: str) -> str:
     do, so no command is told here that would leave out its right to the cluster's state."""
     return (
         f"run `vcl init` again where client.admin's keyring is; `vcl doctor` tells what client.{user} may "
-        f"not do, and all the caps that it is to have (for this pool: osd 'profile rbd pool={pool}')"
+        f"not do, and all the caps that it is to have (for this pool: osd 'profile rbd pool={pool}'; "
+        "the same for the data pool of an image that has one)"
     )
 
 

@@ -101,6 +101,12 @@ _REFUSALS = (
         cure="look at the pool's rbd.qemuUser: its caps (ceph auth get client.NAME), its key, the monitors",
     ),
     _Refusal(
+        pattern=r"cannot read image start for probe: Operation not permitted",
+        reason="CephRefused",
+        cure="give the pool's rbd.qemuUser caps for the pools of the image's data and of its parent too: "
+        "`rbd info` names them",
+    ),
+    _Refusal(
         pattern=r"permission denied|operation not permitted",
         reason="PermissionDenied",
         cure="let QEMU's user (libvirt-qemu, qemu) read and write it, and enter every directory above it",
