@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.ceph, pytest.mark.libvirt, pytest.mark.slow]
 moving = sys.modules["vcl_lab_migrating"]
 
 
+SEEDS = "var/lib/vcl/libvirt/libvirt/seed"
 AT_ONCE = """\
 apiVersion: vcl/v1
 kind: Cluster
@@ -62,6 +63,26 @@ def test_a_guest_counts_on_elsewhere_and_comes_back(proof: Any) -> None:
     moving.counts_on(proof, source, "moved")
     assert proof.homes("moved") == [source]
     assert proof.lab.audit.findings() == []
+
+
+def test_the_image_of_cloud_init_and_a_cd_in_ceph_go_along(proof: Any) -> None:
+    """The guest reads that image again when it reboots; an older one on the target is not its own."""
+    source, target = proof.workers()
+    cd = ", {name: cd, pool: ceph, size: 1Mi, bus: sata, readOnly: true}"
+    proof.run("cloud", source, more=cd, also="  cloudInit: {userData: '#cloud-config'}\n")
+    seeds = {name: node.host.files / SEEDS / "cloud.iso" for name, node in proof.nodes.items()}
+    made = seeds[source].read_bytes()
+    for to in (target, source):
+        proof.steady("cloud")
+        with proof.lab.audit.handing_over("cloud.data", "cloud.cd"):
+            done = proof.nodes["r1"].vcl("migrate", "cloud", "--to", to, "--wait", check=False)
+            assert done.returncode == 0, done.stderr
+        moving.counts_on(proof, to, "cloud")
+        assert (seeds[to].read_bytes(), seeds[to].stat().st_mode & 0o077) == (made, 0)
+        assert "vms/cloud.cd" in proof.nodes[to].virsh("domblklist", "cloud")
+        seeds[source].write_bytes(b"of an earlier VM")
+    proof.end("cloud")
+    proof.lab.storage.remove("cloud.cd")
 
 
 def has(proof: Any, node: str, vm: str, cpus: int, devices: str) -> int:

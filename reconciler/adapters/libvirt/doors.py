@@ -6,6 +6,8 @@ They are kept in the store's records and read by the other host's release of vcl
 from __future__ import annotations
 
 import json
+import zlib
+from base64 import b64decode, b64encode
 from dataclasses import asdict, dataclass
 
 from reconciler.domainxml.changing.handover import Place
@@ -15,11 +17,13 @@ from reconciler.resources.errors import MigrationRefused
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Offer:
     """`document`: the live XML without secrets; `host_cpu`: the source's own CPU, as libvirt describes it;
-    `run`: which run of the domain it is, and how far, for the source itself (`endings.run_of`)."""
+    `run`: which run of the domain it is, and how far, for the source itself (`endings.run_of`); `seed`:
+    the guest's cloud-init image, which is a file of the source, `packed`; older releases send none."""
 
     document: str
     host_cpu: str = ""
     run: str = ""
+    seed: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +48,19 @@ def text(thing: Offer | Door) -> str:
     return json.dumps(asdict(thing), sort_keys=True)
 
 
+def packed(image: bytes) -> str:
+    """A small file that is mostly zeros, as text."""
+    return b64encode(zlib.compress(image)).decode()
+
+
+def unpacked(given: str) -> bytes:
+    """The reverse. Raises MigrationRefused."""
+    try:
+        return zlib.decompress(b64decode(given))
+    except (ValueError, zlib.error) as error:
+        raise MigrationRefused(f"the other host's cloud-init image cannot be read: {error}") from error
+
+
 def offer(given: str) -> Offer:
     """Raises MigrationRefused for a text that this release cannot read."""
     known = _read(given, "offer")
@@ -51,6 +68,7 @@ def offer(given: str) -> Offer:
         document=str(known.get("document", "")),
         host_cpu=str(known.get("host_cpu", "")),
         run=str(known.get("run", "")),
+        seed=str(known.get("seed", "")),
     )
 
 

@@ -79,7 +79,7 @@ class MigratingLifecycle(Lifecycle):
         )
 
     async def let_in(self, guest: Guest, offer: str, *, timeout: float) -> str:
-        """See Migrator. Makes the directories that the guest's files go to."""
+        """See Migrator. Makes the directories that the guest's files go to, and its cloud-init image."""
         given = doors.offer(offer)
         if not self.migration.connect or not self.migration.data:
             raise MigrationRefused(
@@ -177,8 +177,22 @@ class MigratingLifecycle(Lifecycle):
                 document=document,
                 host_cpu=ET.tostring(cpu, encoding="unicode") if cpu is not None else "",
                 run=endings.run_of(self._log(guest)),
+                seed=self._seed(guest, facts),
             )
         )
+
+    def _seed(self, guest: Guest, facts: DomainFacts) -> str:
+        """The very bytes: the guest may have the image mounted, and one that is made anew is another."""
+        path = self.files.paths(guest.name).seed_image
+        if all(disk.source != path for disk in facts.disks):
+            return ""
+        try:
+            return doors.packed(Path(path).read_bytes())
+        except OSError as error:
+            cure = f"`vcl restart {guest.name}` makes it anew"
+            raise MigrationRefused(
+                f"cannot read its cloud-init image {path}: {error.strerror}", cure=cure
+            ) from error
 
     def _returned(self, uid: str) -> None:
         with self.lock:
@@ -207,6 +221,8 @@ class MigratingLifecycle(Lifecycle):
         try:
             self.files.make_directories(given.document)
             self.files.trim_log(guest.name)
+            if given.seed:
+                self.files.put_seed(guest.name, doors.unpacked(given.seed))
         except OSError as error:
             raise MigrationRefused(f"cannot write {error.filename}: {error.strerror}") from error
         return all(Path(conf.get("file", "")).is_file() for conf in ceph_confs(ET.fromstring(given.document)))

@@ -34,8 +34,8 @@ class Place:
 def handed_over(document: str, source: Place, target: Place) -> str:
     """The live definition, for the target. Raises InvalidInput when it has no mark, DomainXmlInvalid.
 
-    The cloud-init image is a file of one host: a target that has none shows an empty drive, which the guest
-    does not read again.
+    A CD may be a file of one host, such as the installer's in an adopted domain: a target that has none shows
+    an empty drive.
     """
     root = parse(document).root
     mark = metadata.find(root)
@@ -44,7 +44,7 @@ def handed_over(document: str, source: Place, target: Place) -> str:
     metadata.put(root, replace(mark, node=target.node))
     for devices in children(root, "devices"):
         for disk in children(devices, "disk"):
-            for file in children(disk, "source") if disk.get("device") == "cdrom" else ():
+            for file in disk.iterfind("source[@file]") if disk.get("device") == "cdrom" else ():
                 file.set("startupPolicy", "optional")
         for element in devices.iter():
             _move(element, source.root, target.root)

@@ -68,8 +68,10 @@ def test_the_texts_of_a_migration_come_back_as_they_were_and_others_are_refused(
     assert doors.door(doors.text(door)) == door
     older = '{"connect": "a", "data": "b", "tls": false, "node": "r2", "root": "/x"}'
     assert not doors.door(older).place.conf
-    offer = doors.Offer(document="<domain/>", host_cpu="<cpu/>")
+    offer = doors.Offer(document="<domain/>", host_cpu="<cpu/>", seed=doors.packed(b"cidata"))
     assert doors.offer(doors.text(offer)) == offer
+    assert doors.unpacked(offer.seed) == b"cidata"
+    assert doors.offer('{"document": "<domain/>"}').seed == "", "as an older release sends it"
     for wrong in ("", "[]", '{"connect": "x"}'):
         with pytest.raises(MigrationRefused):
             doors.door(wrong)

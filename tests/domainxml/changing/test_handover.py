@@ -19,7 +19,7 @@ LIVE = f"""\
 <os><type arch='x86_64' machine='pc-q35-7.2'>hvm</type><nvram>/var/lib/a/nvram/web.fd</nvram></os>
 <devices>
 <disk type='network' device='disk'><source protocol='rbd' name='vms/web'/><target dev='vda'/></disk>
-<disk type='file' device='cdrom'><source file='/var/lib/a/seed/web.iso'/><target dev='sda'/></disk>
+<disk type='file' device='cdrom'><source file='/srv/install.iso'/><target dev='sda'/></disk>
 <serial type='pty'><log file='/var/lib/a/console/web.log' append='on'/></serial>
 </devices></domain>"""
 HERE = Place(node="r1", root="/var/lib/a")
@@ -62,7 +62,7 @@ def test_a_target_without_the_ceph_configuration_of_the_guest_reads_its_copy(the
     assert found == [conf, *own]
 
 
-def test_an_image_of_cloud_init_that_the_target_has_not_leaves_the_drive_empty() -> None:
+def test_the_file_of_a_cd_that_the_target_has_not_leaves_the_drive_empty() -> None:
     root = ET.fromstring(handed_over(LIVE, HERE, Place(node="r2", root="/var/lib/a")))
     policies = {disk.get("device"): disk.find("source").get("startupPolicy") for disk in root.iter("disk")}  # type: ignore[union-attr]
     assert policies == {"disk": None, "cdrom": "optional"}

@@ -93,6 +93,15 @@ class Files:
             directory.mkdir(mode=0o711, parents=True, exist_ok=True)
             selinux.give_type(directory, selinux.LOGS if directory == self.logs else selinux.STATE)
 
+    def put_seed(self, name: str, content: bytes) -> None:
+        """The cloud-init image of a guest that comes from another node. Raises OSError."""
+        image = Path(self.paths(name).seed_image)
+        image.parent.mkdir(mode=0o711, exist_ok=True)
+        with tempfile.TemporaryDirectory(prefix=".seed-", dir=image.parent) as scratch:
+            made = Path(scratch, "seed.iso")
+            made.write_bytes(content)
+            _publish(made, image)
+
     def trim_log(self, name: str) -> None:
         """Keep the log's newest part once it has grown too large. QEMU appends, so it goes on at the end."""
         with (
@@ -176,10 +185,14 @@ def _make_seed(image: Path, files: Mapping[str, str], name: str) -> None:
                 reason="SeedFailed",
                 cure=f"look at the space and the rights of {image.parent}",
             )
-        made.chmod(0o600)
-        with made.open("rb") as written:
-            os.fsync(written.fileno())
-        made.replace(image)
+        _publish(made, image)
+
+
+def _publish(made: Path, image: Path) -> None:
+    made.chmod(0o600)
+    with made.open("rb") as written:
+        os.fsync(written.fileno())
+    made.replace(image)
 
 
 def _complaint(command: list[str]) -> str:
