@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -53,11 +54,15 @@ def test_a_guest_on_ceph_is_backed_up_while_it_writes_and_comes_back(
     listed = ["debugfs", "-R", "ls -p /", str(tmp_path / "then.raw")]
     assert f"/file-{least}/" in subprocess.run(listed, capture_output=True, text=True, check=True).stdout
 
-    assert "the newest backup of web comes up" in done(node, "backup", "verify", "--boot", "web")
-    goes_on(node)
     done(node, "backup", "restore", "web", "--vm", "copy")
     done(node, "start", "copy", "--wait")
     node.until(lambda: "vcl-guest: file " in node.console("copy"), what="the copy writes files")
+    done(node, "backup", "create", "copy")
+    with ThreadPoolExecutor() as people:  # at once, as a person beside a schedule
+        tests = {vm: people.submit(done, node, "backup", "verify", "--boot", vm) for vm in ("web", "copy")}
+    for vm, test in tests.items():
+        assert f"the newest backup of {vm} comes up" in test.result()
+    goes_on(node)
     for vm in ("copy", "web"):
         done(node, "delete", "vm", vm, "--purge", "--yes")
 

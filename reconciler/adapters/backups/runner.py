@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import logging
 import sys
@@ -42,6 +43,7 @@ class ProcessRunner:
         """`state`: a directory for VMs that are started as a test."""
         self._state = state
         self._workers = Workers("backups")
+        self._booting = asyncio.Lock()
 
     async def back_up(self, job: BackupJob, tell: Tell) -> BackupMade:
         """See BackupRunner."""
@@ -54,8 +56,9 @@ class ProcessRunner:
         return decode(BackupMade, heard["made"])
 
     async def boot(self, job: BootJob) -> Booted:
-        """See BackupRunner."""
-        heard = await _work("opening.booting", replace(job, state=str(self._state)), lambda said: None)
+        """See BackupRunner. One after the other: their libvirt locks its directory."""
+        async with self._booting:
+            heard = await _work("opening.booting", replace(job, state=str(self._state)), lambda said: None)
         return decode(Booted, heard["booted"])
 
     async def listed(self, target: BackupTargetSpec, vm: str) -> tuple[BackupListed, ...]:
