@@ -1,7 +1,7 @@
 """The XML of single devices, for a running domain: what is to come, what is to go, what is to be otherwise.
 
-Pure: from the live XML and the wanted definition. Invariant: a device that comes or goes is recognised by vcl's
-own name for it (its alias), never by its position.
+Pure: from the live XML and the wanted definition. Invariant: a device that comes or goes is recognised by
+vcl's own name for it (its alias), never by its position.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ from reconciler.adapters.disks.qemu_img import QemuImg
 from reconciler.resources.errors import DiskError
 from reconciler.resources.virtualmachine import DiskFormat
 
-Tell = Callable[[float], object]
+Tell = Callable[[float], None]
 
 
 def to_file(backup: Backup, disk: str, files: Files, path: Path, tell: Tell) -> None:
