@@ -19,6 +19,7 @@ from __future__ import annotations
 from reconciler.planning.guests.absent import LOOK_AGAIN, absent_claimed, absent_unclaimed
 from reconciler.planning.guests.intents import overtaken
 from reconciler.planning.guests.view import Decision, Step, VmView, wait
+from reconciler.planning.guests.whereabouts import earlier
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.placement.desired import Wish
 from reconciler.resources.domains import DomainPhase, Observed, PauseReason
@@ -166,6 +167,8 @@ def _stray(view: VmView, domain: Observed) -> Decision:
         if view.memory.failed is Step.ADOPT:
             return Decision(step=Step.ADOPT, phase=None)  # its status keeps saying what is in the way
         return Decision(step=Step.ADOPT, phase=_phase_of(domain), message="found running without a claim")
+    if claim is not None and view.wanted.uid and domain.uid != view.wanted.uid:
+        return wait(Phase.UNKNOWN, earlier(view.name, domain.uid, view.here.node))
     return wait(
         Phase.UNKNOWN if view.wanted.uid else None,
         "it runs here, and the store has no record of who owns it: it is left alone "

@@ -171,7 +171,7 @@ def find(vms: Sequence[Running], nodes: Nodes) -> Found:
             continue
         node, stray = next(iter(strays.items()))
         if stray.uid != vm.uid and vm.claim is not None:
-            held[vm.name] = _earlier(stray, node)
+            held[vm.name] = earlier(vm.name, stray.uid, node)
             continue
         if node in nodes.fenced:
             held[vm.name] = f"it runs on node {node}, which is being fenced"
@@ -220,10 +220,11 @@ def _unowned(name: str, strays: Mapping[str, Stray], *also: str) -> str:
     )
 
 
-def _earlier(stray: Stray, node: str) -> str:
+def earlier(name: str, uid: str, node: str) -> str:
+    """What a VM that has run before says while a guest of its name and of another uid is on that node."""
     return (
-        f"an earlier VM of this name ({stray.uid}) still runs on node {node}, on disks of that name: shut it "
-        f"down there (`virsh shutdown {stray.name}`), and this one goes on"
+        f"an earlier VM of this name ({uid}) still runs on node {node}, on disks of that name: shut it "
+        f"down there (`virsh shutdown {name}`), and this one goes on"
     )
 
 
@@ -237,7 +238,7 @@ def elsewhere(vm: Missed, nodes: Nodes, me: str) -> str:
         return _unowned(vm.name, strays)
     for node, stray in strays.items():
         if stray.uid != vm.uid and vm.claim is not None:
-            return _earlier(stray, node)
+            return earlier(vm.name, stray.uid, node)
         return f"it runs on node {node}, as that node says, and is taken over there"
     if not vm.here and (why := _left(vm, nodes, me)):
         return why

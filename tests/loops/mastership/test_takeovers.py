@@ -25,6 +25,7 @@ from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Faults, Guest, Life
 from reconciler.sim.people import by_hand
 from reconciler.sim.people.technicians import confirm_down
+from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete, ask_to_forget, ask_to_shut_down
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
@@ -781,6 +782,29 @@ def test_a_vm_that_waits_for_another_of_its_name_says_so_though_it_is_on_no_node
         assert shown is None
     else:
         assert (shown["status"]["phase"], shown["status"]["message"]) == ("Running", "")
+
+
+def test_a_vm_of_an_old_store_names_the_later_one_of_its_name_that_runs_on_its_own_node(world: World) -> None:
+    lab = Lab(world, "r1")
+    lab.save("web", vm("web", "files"))
+    lab.until_recorded("web")
+    by_hand.destroy(lab.cluster, "web")
+    world.run_until(lambda: not load(Claim, stored(lab.cluster, keys.claim("web"))).node, 5.0, "it has ended")
+    backup = world.storage.cluster.backup()
+    manifests = Manifests(lab.cluster.loops("r1").manifests)
+    world.node("r1").spawn(lambda _: manifests.delete(Kind.VIRTUAL_MACHINE, "web", purge=False))
+    world.run_for(30.0)
+    lab.save("web", vm("web", "files"))
+    lab.until_recorded("web")
+    later = lab.copies("web")["r1"].uid
+    lab.stop_all()
+    world.storage.cluster.restore(backup)
+    lab.accept("r1")
+    world.run_for(60.0)
+    assert f"({later}) still runs on node r1" in lab.status("web").message
+    assert "`virsh shutdown web`" in lab.status("web").message
+    by_hand.destroy(lab.cluster, "web")
+    lab.until_recorded("web")
 
 
 @pytest.mark.parametrize("why", [PauseReason.USER, PauseReason.ISOLATED])
