@@ -229,7 +229,7 @@ async def test_a_guest_of_an_earlier_vm_of_the_name_is_not_ended_by_the_record_o
     record = node.views.spec_record(Kind.VIRTUAL_MACHINE, "web")
     assert record is not None
     await node.put(keys.claim("web"), dump(Claim(uid=record.metadata.uid)))
-    await node.until(lambda: "is left alone" in getattr(node.status("web"), "message", ""))
+    await node.until(lambda: "an earlier VM of this name" in getattr(node.status("web"), "message", ""))
     assert world.copies() == ["dummy"]
     assert node.events == [event for event in node.events if event[1] != "Killing"]
 
