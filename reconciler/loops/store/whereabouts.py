@@ -106,11 +106,13 @@ class Whereabouts:
 
     def never_heard(self, name: str) -> tuple[str, ...]:
         """Who may have had that VM before the store was accepted, has said nothing since, and is not waited
-        for (`unseen`), since it is proven to be off."""
+        for (`unseen`), since it is proven to be off; or deleted, which counts until the VM has run."""
         nodes = self.nodes()
         if nodes.learning is None or name not in nodes.learning.vms:
             return ()
-        return tuple(node for node in unheard(replace(nodes, down=frozenset())) if node not in unheard(nodes))
+        asked = nodes.members.union(nodes.learning.unheard if outdated(self._views, name) else ())
+        silent = unheard(replace(nodes, members=asked, down=frozenset()))
+        return tuple(node for node in silent if node not in unheard(nodes))
 
     def anywhere(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM that no record gives to anybody may run all the same, on whatever node; empty when it is

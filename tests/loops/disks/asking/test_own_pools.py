@@ -152,6 +152,24 @@ def test_a_host_that_was_not_heard_since_an_older_store_may_have_it_though_it_is
     assert having(people) == ["r3"]
 
 
+def test_so_may_one_that_was_deleted_unheard_until_the_vm_has_run(people):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.world.node("r3").power_off()
+    people.put_back(backup, but="r3")
+    ask_to_forget(people.cluster, "r1", "r3")
+    people.world.run_for(20.0)
+    assert people.stored(keys.member("r3")) is None
+    people.save("db", vm("db", OWN))
+    people.says("db", "one of that name may be on r3, not heard since", "`replaces: own/db.root`")
+    assert having(people) == ["r3"]
+    anew = OWN.replace("}", ", replaces: own/db.root}")
+    people.save("db", vm("db", anew))
+    people.runs("db", FILE)
+    people.save("db", vm("db", anew, OWN.replace("root", "data")))
+    people.world.run_until(lambda: having(people, "/own/db.data.raw"), 30.0, "a later disk is made unasked")
+
+
 def test_one_that_was_heard_has_said_what_it_has_before_it_went_off(people):
     backup = people.world.storage.cluster.backup()
     has_run_on(people, "r3")
