@@ -282,13 +282,11 @@ class RbdBackend:
             case CopyOf(path=origin, size=size):
                 await self._copy(partial, origin, None, size, progress)
             case CloneOf(path=origin, format=said, size=size):
-                template = RbdName.parse(origin)
-                if template is None:  # RBD clones RBD images only
+                template, least = RbdName.parse(origin), whole_sectors(size or 0)
+                found = await self._call(lambda: self._images.clone(partial, template)) if template else None
+                if found is None:  # RBD clones RBD images only, and not all of them
                     await self._copy(partial, origin, said, size, progress)
-                    return
-                found = await self._call(lambda: self._images.clone(partial, template))
-                least = whole_sectors(size or 0)
-                if least > found:
+                elif least > found:
                     await self._call(lambda: self._images.resize(partial, least))
             case Restored():
                 reader = require_reader(self._backups)

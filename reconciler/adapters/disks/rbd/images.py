@@ -131,12 +131,15 @@ class Images:
                 self._require_namespace(context)
                 raise
 
-    def clone(self, partial: str, template: RbdName) -> int:
+    def clone(self, partial: str, template: RbdName) -> int | None:
         """A copy-on-write clone of the template's present content, or of its snapshot (IMAGE@SNAPSHOT); the
-        template's size. Raises ImageMissing, and ImageInUse when somebody may write to the template."""
+        template's size. None when it lacks `layering`, which cannot be added to an image. Raises
+        ImageMissing, and ImageInUse when somebody may write to the template."""
         image, _, snapshot = template.image.partition("@")
         with self.cluster.pool(template.pool, template.namespace) as parents, self._answers(template.spec):
             with open_at(parents, image, snapshot) as opened:
+                if not opened.features() & rbd.RBD_FEATURE_LAYERING:
+                    return None
                 size, base = int(opened.size()), snapshot or None
                 if base is None:
                     self.refuse_writers(template, opened)

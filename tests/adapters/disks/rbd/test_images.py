@@ -146,6 +146,16 @@ async def test_clones_share_a_snapshot_until_the_template_changes(backend: RbdBa
         assert clone.read(0, 5) == bytes(5)
 
 
+async def test_a_template_without_layering_is_copied_and_left_as_it_is(backend, pool, context):
+    rbd.RBD().create(context, "old", MIB, old_format=False, features=rbd.RBD_FEATURE_EXCLUSIVE_LOCK)
+    with rbd.Image(context, "old") as opened:
+        opened.write(b"data", 0)
+    template = await backend.inspect("old", timeout=SECONDS)
+    assert (await make(backend, "a", CloneOf(path=template.path, size=2 * MIB))).size == 2 * MIB
+    with rbd.Image(context, "a", read_only=True) as copy, rbd.Image(context, "old", read_only=True) as old:
+        assert (copy.read(0, 4), list(old.list_snaps())) == (b"data", [])
+
+
 @pytest.mark.parametrize("content", [CloneOf, CopyOf])
 async def test_a_lock_that_is_left_on_a_template_goes_by_the_command_in_the_error(backend, pool, content):
     template, conf = await make(backend, "template"), ["--conf", pool.conf]
