@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from enum import StrEnum
 
 from reconciler.importing.proxmox.storage import is_storages
@@ -37,7 +38,9 @@ def sort_out(text: str, source: str) -> FileKind:
     if root is not None and root[1] == "cib":
         return FileKind.CIB
     if root is not None and root[1] == "domain":
-        raise InvalidInput(f"{source}: a libvirt domain", cure=f"use `vcl adopt --from {source}`")
+        raise InvalidInput(
+            f"{source}: a libvirt domain", cure=f"use `vcl adopt --from {shlex.quote(source)}`"
+        )
     if root is None and is_storages(text):
         return FileKind.STORAGES
     if root is None and _CONTAINER.search(text):

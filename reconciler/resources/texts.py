@@ -7,6 +7,7 @@ them is read without unpacking any. Whoever adds fields to the first line leaves
 from __future__ import annotations
 
 import json
+import shlex
 import zlib
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -85,7 +86,7 @@ def numbered(texts: Iterable[Kept], path: str, number: int) -> Kept:
     for text in texts:
         if text.number == number:
             return text
-    raise NotFound(f"{path} has no text {number}", cure=f"`vcl history {path}` lists them")
+    raise NotFound(f"{path} has no text {number}", cure=f"`vcl history {shlex.quote(path)}` lists them")
 
 
 def can_be_kept(path: str) -> bool:

@@ -85,7 +85,7 @@ def _keyring(machine: Machine, diagnosis: Diagnosis) -> Iterator[Finding]:
             check="ceph",
             level=Level.FAIL,
             message=f"{diagnosis.keyring} is open to others (mode {stat.S_IMODE(path.stat().st_mode):04o})",
-            cure=f"chmod 600 {diagnosis.keyring}",
+            cure=f"chmod 600 {shlex.quote(str(diagnosis.keyring))}",
         )
 
 

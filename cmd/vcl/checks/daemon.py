@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import stat
 from collections.abc import Iterator
 
@@ -62,7 +63,7 @@ def manifest_directory(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
             check="manifests",
             level=Level.FAIL,
             message=f"{name} can be written by everybody, and so can your VMs",
-            cure=f"chmod o-w {name}",
+            cure=f"chmod o-w {shlex.quote(name)}",
         )
     elif not machine.access(name, os.R_OK | os.X_OK):
         yield Finding(

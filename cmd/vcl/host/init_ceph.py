@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -118,7 +119,7 @@ def _keyring_file(ceph: CephAsked, admin: Monitors, user: str, hand: Hand) -> No
     try:
         hand.put(path, text.encode(), SECRET_MODE)
     except OSError as error:
-        made_by = f"ceph auth get client.{user} -o {path}"
+        made_by = f"ceph auth get client.{user} -o {shlex.quote(str(path))}"
         warn(f"{path} cannot be written ({error.strerror}): make it with `{made_by}`")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -239,5 +240,5 @@ def _hints(manifests: Sequence[Manifest], results: Sequence[dict[str, Any]]) -> 
     for manifest in manifests:
         uri, _, domain = manifest.source.partition(" ")
         if manifest.vm.name in left and is_uri(uri):
-            undefine = f"virsh -c {uri} undefine --keep-nvram '{domain}'"
+            undefine = shlex.join(["virsh", "-c", uri, "undefine", "--keep-nvram", domain])
             print(f"So that nobody starts it there as well: {undefine}", file=sys.stderr)

@@ -69,7 +69,8 @@ class PoolDirectory:
             try:
                 directory = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             except (FileNotFoundError, NotADirectoryError) as error:
-                cure = f"create it (mkdir -p {self.path}) or mount it, or correct the StoragePool's path"
+                make = f"mkdir -p {shlex.quote(str(self.path))}"
+                cure = f"create it ({make}) or mount it, or correct the StoragePool's path"
                 raise PoolUnavailable(f"{self.path} is not there", cure=cure) from error
             try:
                 self._marker.verify(directory)
@@ -227,7 +228,8 @@ def find_source(path: str, format: DiskFormat | None) -> Source:
             raise ImageInvalid(
                 f"{path} refers to another file, {header.backing!r}, and is not in a pool: an image from "
                 "elsewhere could show a guest any file of this host",
-                cure=f"if you trust it, make it whole: qemu-img convert -O qcow2 {path} NEW.qcow2",
+                cure=f"if you trust it, make it whole: "
+                f"qemu-img convert -O qcow2 {shlex.quote(path)} NEW.qcow2",
             )
         _backing(path, header)
         return Source(path=path, format=header.format, size=header.size)
@@ -352,7 +354,7 @@ def _backing(path: str, header: Header) -> str | None:
     if header.backing_format not in (DiskFormat.QCOW2, DiskFormat.RAW):
         raise ImageInvalid(
             f"{path} does not say the format of {below}, which it is built on",
-            cure=f"if that is qcow2: qemu-img rebase -u -b {below} -F qcow2 {path}",
+            cure=f"if that is qcow2: qemu-img rebase -u -b {shlex.quote(below)} -F qcow2 {shlex.quote(path)}",
         )
     if not os.path.exists(below):
         raise ImageInvalid(f"{path} is built on {below}, which is not there", cure="bring it back")

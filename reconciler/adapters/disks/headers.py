@@ -109,7 +109,9 @@ def _qcow2(descriptor: int, path: str, start: bytes, size: int) -> Header:
         raise ImageInvalid(f"{path} is cut off: it has no complete qcow2 header")
     (_, version, at, length, bits, virtual, crypt, l1_size, l1_at, _, _, _, _) = _BASE.unpack_from(start)
     if version not in (2, 3) or not 9 <= bits <= 21 or length > _LONGEST_BACKING or virtual >= 1 << 63:
-        raise ImageInvalid(f"{path} has a damaged qcow2 header", cure=f"look at it: qemu-img check {path}")
+        raise ImageInvalid(
+            f"{path} has a damaged qcow2 header", cure=f"look at it: qemu-img check {shlex.quote(path)}"
+        )
     if crypt:
         raise ImageInvalid(f"{path} is encrypted, which vcl does not support")
     extensions_at = 72
@@ -139,12 +141,13 @@ def _backing_name(descriptor: int, path: str, at: int, length: int, size: int) -
 def _refuse_features(path: str, incompatible: int) -> None:
     if incompatible & _CORRUPT:
         raise ImageInvalid(
-            f"{path} is marked as corrupt", cure=f"make a copy of it, then: qemu-img check -r all {path}"
+            f"{path} is marked as corrupt",
+            cure=f"make a copy of it, then: qemu-img check -r all {shlex.quote(path)}",
         )
     if incompatible & _DATA_FILE:
         raise ImageInvalid(
             f"{path} keeps its data in another file, and so could show a guest any file of this host",
-            cure=f"convert it: qemu-img convert -O qcow2 {path} NEW.qcow2",
+            cure=f"convert it: qemu-img convert -O qcow2 {shlex.quote(path)} NEW.qcow2",
         )
 
 

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import hmac
 import logging
+import shlex
 import socket
 import ssl
 from collections.abc import Awaitable, Callable
@@ -111,7 +112,7 @@ class ScrapePort:
 
 def load_token(path: Path) -> bytes:
     """The token, without white space around it. Raises InvalidInput with the cure."""
-    make = f"make one with: (umask 077; openssl rand -hex 32 > {path})"
+    make = f"make one with: (umask 077; openssl rand -hex 32 > {shlex.quote(str(path))})"
     if not path.exists():
         raise InvalidInput(f"{path}: the token for metrics does not exist", cure=make)
     token = read_private(path, "the token for metrics").strip()

@@ -8,6 +8,7 @@ domainXML, word for word. Nothing is dropped without a remark.
 from __future__ import annotations
 
 import re
+import shlex
 import xml.etree.ElementTree as ET
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -218,7 +219,7 @@ def _refuse(root: ET.Element, facts: DomainFacts) -> None:
             dev = "?" if target is None else target.get("dev", "?")
             raise InvalidInput(
                 f"{about}: a block job is copying its disk {dev}",
-                cure=f"let it end, or end it: virsh blockjob {facts.name} {dev} --abort",
+                cure=f"let it end, or end it: virsh blockjob {shlex.quote(facts.name)} {dev} --abort",
             )
 
 

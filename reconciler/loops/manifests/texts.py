@@ -7,6 +7,7 @@ The invariant: no write of the loop takes a text out of the store without leavin
 from __future__ import annotations
 
 import logging
+import shlex
 from collections.abc import Mapping
 
 from reconciler.loops.store.views import Views
@@ -112,5 +113,5 @@ def explained(copy: Kept, kept: str) -> str:
     return (
         f"{copy.path} is an older copy: the cluster had this text until {copy.said.time}, and the file was "
         f"last written before that. The newer text stays, and the copy is in {kept}. If you want the old "
-        f"text back: vcl history {copy.path} --restore {copy.number}, or save it anew"
+        f"text back: vcl history {shlex.quote(copy.path)} --restore {copy.number}, or save it anew"
     )

@@ -6,6 +6,7 @@ replaces a record of another VM: every key that is written is compared with what
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -82,7 +83,8 @@ def runs_here(names: Names, found: Stranger | None, node: str, cluster_uid: str)
     if found.running and names.vm != names.domain:
         raise InvalidInput(
             f"domain '{names.domain}' runs: its name cannot be changed to '{names.vm}'",
-            cure=f"shut it down, rename it (virsh domrename '{names.domain}' {names.vm}), then adopt it",
+            cure=f"shut it down, rename it (virsh domrename {shlex.quote(names.domain)} {names.vm}), "
+            "then adopt it",
         )
     if names.running and not found.running:
         raise ConflictError(f"domain '{names.domain}' has ended meanwhile", cure="run vcl adopt again")

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import subprocess
 from pathlib import Path
 
@@ -68,6 +69,20 @@ def test_what_vcl_cannot_use_is_refused(tmp_path: Path, byte: int, value: int, m
     path.write_bytes(content)
     with pytest.raises(ImageInvalid, match=message):
         header(path)
+
+
+@pytest.mark.parametrize(
+    ("byte", "value"), [(7, 8), (79, 2), (79, 4)], ids=["damaged", "corrupt", "data file"]
+)
+def test_the_command_of_a_cure_has_the_files_name_as_one_word(tmp_path, byte, value):
+    path = tmp_path / "Bob's $HOME.qcow2"
+    qemu_img("create", "-q", "-f", "qcow2", path, MIB)
+    content = bytearray(path.read_bytes())
+    content[byte] |= value
+    path.write_bytes(content)
+    with pytest.raises(ImageInvalid) as caught:
+        header(path)
+    assert str(path) in shlex.split(caught.value.cure)
 
 
 @pytest.fixture(scope="module")

@@ -8,6 +8,7 @@ told to forget it; UEFI variables and TPM state are kept.
 from __future__ import annotations
 
 import os
+import shlex
 from pathlib import Path
 
 import libvirt
@@ -73,6 +74,7 @@ def _variables(named: str, usual: str) -> str:
 
 def _obstacle(domain: libvirt.virDomain, name: str, running: bool, copied: bool) -> str:
     """What would be lost, or get in the way, with its cure."""
+    name = shlex.quote(name)
     if domain.snapshotNum() > 0:
         return (
             "it has snapshots, which libvirt keeps only for domains that are defined: delete them "

@@ -6,6 +6,7 @@ proof of death, and `destroy`, which ends a domain by its UUID or not at all.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
@@ -274,7 +275,7 @@ class Lifecycle:
         if other is not None and (elsewhere := self.reader.observe(other)) is not None:
             raise ControllerUnavailable(
                 f"{name} is not there, but its UUID {uid} runs under the name {elsewhere.name}",
-                cure=f"end one of them: virsh destroy {elsewhere.name}",
+                cure=f"end one of them: virsh destroy {shlex.quote(elsewhere.name)}",
             )
         if why:
             raise ControllerUnavailable(f"{name} is not there, but may yet appear: {why}")

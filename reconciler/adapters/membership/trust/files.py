@@ -6,6 +6,7 @@ Invariant: a secret that others on this host could read or replace is not used.
 from __future__ import annotations
 
 import os
+import shlex
 import stat
 from pathlib import Path
 
@@ -21,7 +22,8 @@ def load_secret(path: Path | str) -> bytes:
     if len(secret) < LEAST_BYTES:
         raise InvalidInput(
             f"{path}: the cluster's secret has {len(secret)} characters, {LEAST_BYTES} are the least",
-            cure=f"copy the file from a node of the cluster, or make one with: openssl rand -hex 32 > {path}",
+            cure=f"copy the file from a node of the cluster, or make one with: "
+            f"openssl rand -hex 32 > {shlex.quote(str(path))}",
         )
     return secret
 
@@ -58,9 +60,10 @@ def _check_private(path: Path, what: str, status: os.stat_result) -> None:
     if status.st_mode & 0o077:
         raise InvalidInput(
             f"{path}: {what} is open to others (mode {stat.S_IMODE(status.st_mode):04o})",
-            cure=f"chmod 600 {path}",
+            cure=f"chmod 600 {shlex.quote(str(path))}",
         )
     if status.st_uid not in (0, os.geteuid()):
         raise InvalidInput(
-            f"{path}: {what} belongs to another user (uid {status.st_uid})", cure=f"chown root: {path}"
+            f"{path}: {what} belongs to another user (uid {status.st_uid})",
+            cure=f"chown root: {shlex.quote(str(path))}",
         )

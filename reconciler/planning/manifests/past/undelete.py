@@ -6,6 +6,7 @@ file to itself; and the result is only written when it defines exactly what was 
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 
@@ -117,7 +118,8 @@ def _return(
     wanted = [*map(_said, standing), *(_said(found.manifest) for found in group)]
     if not after.valid or sorted(map(_said, after.manifests), key=_key) != sorted(wanted, key=_key):
         return (
-            f"its text does not fit into {path} as that is now; `vcl history {path}` shows it, to copy from"
+            f"its text does not fit into {path} as that is now; "
+            f"`vcl history {shlex.quote(path)}` shows it, to copy from"
         )
     others = old.manifests if there is None else ()
     beside = tuple(manifest.key for manifest in others if manifest.key not in {*keys, *defined})

@@ -6,6 +6,7 @@ without passwords; and of a domain that runs, its run (which has the firmware th
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -47,7 +48,7 @@ def read_domains(uri: str, names: Sequence[str]) -> tuple[ExistingDomain, ...]:
     except libvirt.libvirtError as error:
         raise ControllerUnavailable(
             f"cannot read the domains of {uri}: {error.get_error_message() or error}",
-            cure=f"try: virsh -r -c {uri} list --all",
+            cure=f"try: virsh -r -c {shlex.quote(uri)} list --all",
         ) from error
     return read
 
