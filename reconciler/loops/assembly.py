@@ -109,6 +109,7 @@ class Node:
             "status": StatusTreeLoop(self.cache, self.ports.status, self.ports.clock).run,
             "heartbeats": self.membership.run_heart,
             "inventory": self.inventories.run,
+            "own pools": self.own_pools.run,
         }
         for name, controller in self.ports.controllers.items():
             found[f"controller {name}"] = partial(hold_open, controller)
@@ -124,7 +125,6 @@ class Node:
             found["departure"] = self.departure.run
             found["locks"] = self.locks.run
             found["disks"] = self.disks.run
-            found["own pools"] = self.own_pools.run
             found["snapshots"] = self.snapshots.run
             found["snapshot schedules"] = self.schedules[0].run
             found["backup schedules"] = self.schedules[1].run
@@ -180,7 +180,8 @@ def assemble(
     hold = Hold()
     bare = _node_context(ports, begun, views, writer, events, frozen)
     manifests = _manifests(ports, views, writer, events, frozen)
-    inventories = Inventories(bare, manifests.taken)
+    own_pools = OwnPools(bare)
+    inventories = Inventories(bare, manifests.taken, own_pools)
     whereabouts = Whereabouts(
         views,
         name,
@@ -254,7 +255,7 @@ def assemble(
             Schedules(context, ScheduledBackups(context, backups)),
         ),
         disks=DiskKeeping(context),
-        own_pools=OwnPools(context),
+        own_pools=own_pools,
         adoptions=Adoptions(context, manifests),
         agent=agent,
         reporter=NodeReporter(context, agent, ports.facts),

@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from reconciler.loops.adoption.old_requests import drop_old_requests
+from reconciler.loops.disks.asking.own_pools import OwnPools
 from reconciler.loops.disks.identities import files_of_pools
 from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.host.context import NodeContext
@@ -44,8 +45,9 @@ class Inventories:
     """`run` for ever, also on a frozen node: the others may learn from it. `manifests()` returns once the
     store has what is newer in this node's directory."""
 
-    def __init__(self, context: NodeContext, manifests: Callable[[], Awaitable[None]]) -> None:
+    def __init__(self, context: NodeContext, manifests: Callable[[], Awaitable[None]], own: OwnPools) -> None:
         self._context = context
+        self._own = own
         self._manifests = manifests
         self._patience = context.clock.monotonic() + FOR_MANIFESTS
         self._changed = asyncio.Event()
@@ -137,6 +139,8 @@ class Inventories:
         same = replace(before, at="", revision=0) == after
         if not same or self._is_asked(before):
             await record_layers(context)
+            if before.revision <= self._round():
+                await self._own.step()  # first: with its answer this node is not waited for any more
             await self._write(replace(after, revision=revision))
 
     async def _write(self, inventory: Inventory) -> None:
@@ -187,10 +191,13 @@ class Inventories:
             log.warning("%s", words)
             self._context.event(EventType.WARNING, Kind.NODE, self._context.node, "ManifestsNotRead", words)
 
+    def _round(self) -> int:
+        """The revision after which all nodes are to have looked."""
+        return (self._context.views.record(LEARNT, Learning) or Learning()).since
+
     def _is_asked(self, before: Inventory) -> bool:
         views = self._context.views
-        learning = views.record(LEARNT, Learning)
-        if before.revision <= (learning.since if learning is not None else 0):
+        if before.revision <= self._round():
             return True
         if any(guest.revision > before.revision for guest in self._sought()):
             return True

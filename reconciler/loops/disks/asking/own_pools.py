@@ -45,9 +45,10 @@ class OwnPools:
     def __init__(self, context: NodeContext) -> None:
         self._context = context
         self._changed = asyncio.Event()
+        self._looking = asyncio.Lock()
 
     async def run(self) -> None:
-        """For ever."""
+        """For ever, also on a frozen node: the others would pass it over."""
         unsubscribe = self._context.views.cache.subscribe(self._note)
         try:
             while True:
@@ -71,6 +72,10 @@ class OwnPools:
 
     async def step(self) -> None:
         """One look. Raises StoreError."""
+        async with self._looking:
+            await self._look()
+
+    async def _look(self) -> None:
         context, views, own = self._context, self._context.views, _own(self._context)
         key = keys.own_images(context.node)
         before = views.record(key, OwnImages) or OwnImages(session=context.session)

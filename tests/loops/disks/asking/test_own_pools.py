@@ -1,5 +1,6 @@
 """A VM goes to the node whose own pool has its image, also when no record knows of that (SAFETY rule 21)."""
 
+import asyncio
 from functools import partial
 
 import pytest
@@ -152,7 +153,50 @@ def test_a_host_that_was_not_heard_since_an_older_store_may_have_it_though_it_is
     assert having(people) == ["r3"]
 
 
-def test_so_may_one_that_was_deleted_unheard_until_the_vm_has_run(people):
+@pytest.mark.parametrize("stays", [True, False], ids=["stays", "goes off at once"])
+def test_a_host_that_has_not_accepted_the_store_says_what_it_has_before_what_it_runs(
+    people, stays, monkeypatch
+):
+    has = OwnPools._has
+
+    async def slowly(self, *place):
+        await asyncio.sleep(2.0)
+        return await has(self, *place)
+
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.save("db", vm("db", OWN))
+    people.runs("db", FILE)
+    r3 = people.world.node("r3")
+    r3.power_off()
+    people.put_back(backup, but="r3")
+    people.cluster.hosts["r3"].accepts = False
+    before = people.stored(keys.inventory("r3"))
+    monkeypatch.setattr(OwnPools, "_has", slowly)
+    r3.power_on()
+    people.world.run_until(lambda: people.stored(keys.inventory("r3")) != before, 30.0, "it has answered")
+    assert people.cluster.loops("r3").frozen()
+    if not stays:
+        r3.power_off()
+    people.world.run_for(60.0)
+    assert having(people) == ["r3"]
+
+
+def test_and_also_of_a_vm_that_is_started_later(people):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.world.node("r3").power_off()
+    people.put_back(backup, but="r3")
+    people.cluster.hosts["r3"].accepts = False
+    people.world.node("r3").power_on()
+    put(people, "r3", path="/own/web.root.raw")
+    people.world.run_for(30.0)
+    for name in ("db", "web"):
+        people.save(name, vm(name, OWN), wait=60.0)
+        assert having(people, f"/own/{name}.root.raw") == ["r3"]
+
+
+def test_a_host_that_was_deleted_unheard_may_have_it_until_the_vm_has_run(people):
     backup = people.world.storage.cluster.backup()
     has_run_on(people, "r3")
     people.world.node("r3").power_off()
