@@ -320,6 +320,8 @@ def test_a_uefi_guest_on_a_file_keeps_its_variables_where_libvirt_put_them(opera
     taken = node.vcl("snapshot", "create", "efi", "s")  # of a disk that has no alias of vcl's
     assert taken.returncode == 0, taken.stderr
     assert (images / ".efi@s.qcow2").exists()
+    node.libvirtd.restart()
+    assert defined(node, "efi") == (0, 0), "the copy has not brought its old definition back"
     assert node.qemus("efi") == [pid]
     assert node.vcl("stop", "efi", "--force", "--wait").returncode == 0
     assert node.vcl("start", "efi").returncode == 0

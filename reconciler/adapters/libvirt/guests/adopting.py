@@ -137,6 +137,15 @@ def take_over(connection: libvirt.virConnect, ticket: Ticket, definition: Defini
         raise
 
 
+def undefine_again(domain: libvirt.virDomain, ticket: Ticket) -> None:
+    """libvirtd remembers the definition of a running domain that was undefined, saves it when a block job
+    ends, and has it again after its next start. Only undefining removes that file."""
+    text = domain.XMLDesc(libvirt.VIR_DOMAIN_XML_INACTIVE)
+    if not domain.isPersistent() and metadata.ownership(text) is None:
+        ticket.step()
+        domain.connect().defineXML(text).undefineFlags(libvirt.VIR_DOMAIN_UNDEFINE_KEEP_NVRAM | _KEEP_TPM)
+
+
 def give_back(connection: libvirt.virConnect, ticket: Ticket, name: str, uid: str, root: Path) -> None:
     """See Adopter. The copy goes last: a later call must not define a domain again that is gone by then."""
     kept = _kept(root, name, uid)

@@ -12,6 +12,7 @@ import libvirt
 
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.workers import Ticket
+from reconciler.adapters.libvirt.guests.adopting import undefine_again
 from reconciler.domainxml.changing import hotplug
 from reconciler.resources.domains import AttachedDisk
 from reconciler.resources.errors import ChangeRefused
@@ -40,13 +41,14 @@ def begin(domain: libvirt.virDomain, ticket: Ticket, copies: Sequence[AttachedDi
         raise ChangeRefused(failures.text(error)) from error
 
 
-def done(domain: libvirt.virDomain) -> float:
+def done(domain: libvirt.virDomain, ticket: Ticket) -> float:
     """The share. Raises ChangeRefused when they broke off."""
     now = domain.jobStats()
     if _copies(now):
         total = now.get("disk_total") or 0
         return min(0.99, now.get("disk_processed", 0) / total) if total else 0.0
     ended = domain.jobStats(_ENDED)
+    undefine_again(domain, ticket)
     if ended.get("operation") != _BACKUP or ended.get("type") != libvirt.VIR_DOMAIN_JOB_COMPLETED:
         raise ChangeRefused(f"the copy broke off: {ended.get('errmsg') or 'libvirt does not say why'}")
     return 1.0

@@ -196,7 +196,7 @@ class Lifecycle:
     async def copied(self, name: str, *, timeout: float) -> float:
         """See DiskCopier."""
         return await self.link.run(
-            lambda connection, _: copying.done(_active(connection, name)),
+            lambda connection, ticket: copying.done(_active(connection, name), ticket),
             timeout=timeout,
             what=f"see how the copies of {name} are",
         )
