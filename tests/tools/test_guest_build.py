@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -59,3 +60,15 @@ def test_without_a_compiler_there_is_no_guest_that_only_counts(
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     assert sys.modules["vcl_lab_counter"].build(tmp_path / "out") is None
+
+
+@pytest.mark.libvirt
+def test_builds_that_begin_at_once_fetch_the_packages_once(
+    guest_image: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A second fetch would take them away from under the first build."""
+    parts, fetched = builder._ingredients(Path(guest_image.initrd).parent / "cache"), []
+    monkeypatch.setattr(builder, "_ingredients", lambda cache: fetched.append(cache) or parts)
+    with ThreadPoolExecutor() as workers:
+        list(workers.map(builder.build, [tmp_path] * 3, [tmp_path / "cache"] * 3))
+    assert len(fetched) == 1

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import argparse
 import dataclasses
+import fcntl
 import gzip
 import hashlib
 import lzma
@@ -76,13 +77,16 @@ def build(out: Path, cache: Path) -> tuple[Path, Path]:
     """Makes `out`/vmlinuz and `out`/initrd.img unless they are up to date. Raises BuildFailed."""
     kernel, initrd, stamp = out / "vmlinuz", out / "initrd.img", out / ".recipe"
     recipe = _recipe()
-    if kernel.exists() and initrd.exists() and stamp.exists() and stamp.read_text() == recipe:
-        return kernel, initrd
-    out.mkdir(parents=True, exist_ok=True)
-    parts = _ingredients(cache)
-    _write(kernel, _read(parts.kernel, "the kernel"))
-    _write(initrd, cpio(_entries(parts)))  # not compressed: an emulated kernel unpacks it slowly
-    _write(stamp, recipe.encode())
+    cache.mkdir(parents=True, exist_ok=True)
+    with (cache / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # the processes of a test run all begin at once
+        if kernel.exists() and initrd.exists() and stamp.exists() and stamp.read_text() == recipe:
+            return kernel, initrd
+        out.mkdir(parents=True, exist_ok=True)
+        parts = _ingredients(cache)
+        _write(kernel, _read(parts.kernel, "the kernel"))
+        _write(initrd, cpio(_entries(parts)))  # not compressed: an emulated kernel unpacks it slowly
+        _write(stamp, recipe.encode())
     return kernel, initrd
 
 
@@ -168,7 +172,6 @@ def _kernel_package(flavour: str) -> str:
 
 
 def _download(cache: Path, packages: list[str]) -> None:
-    cache.mkdir(parents=True, exist_ok=True)
     for old in cache.glob("*.deb"):
         old.unlink()
     command = ["apt-get", "download", "-q", "-o", "APT::Sandbox::User=root", *packages]
