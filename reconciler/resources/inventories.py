@@ -78,7 +78,8 @@ class Learning:
 
     `done`: when a majority had answered; nothing is started or ended before. `unheard`: who had not by then;
     `vms`: what there was then, or before by the nodes' memory, if a person had accepted the store; emptied
-    when all have answered in time.
+    when all have answered in time. `said_off`: hosts that the accepted store had as off, by a proof or a
+    person's word, and that nobody has confirmed since.
     """
 
     since: int = 0
@@ -87,3 +88,4 @@ class Learning:
     done: str = ""
     unheard: tuple[str, ...] = ()
     vms: tuple[str, ...] = ()
+    said_off: tuple[str, ...] = ()

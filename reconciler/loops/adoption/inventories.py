@@ -20,6 +20,7 @@ from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.whereabouts import Whereabouts, known_vms, of_older_store, outdated
 from reconciler.loops.store.writer import conflicts
+from reconciler.planning.guests.known_nodes import said_off
 from reconciler.planning.guests.whereabouts import asks, is_given_up
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.ports.controller import Adopter, Controller
@@ -160,8 +161,13 @@ class Inventories:
             if not await drop_old_requests(context):
                 self._changed.set()
                 return
-            vms = known_vms(context.views, *context.past.vms)
-            learning = Learning(since=cache.revision, why=self._doubt, by=context.node, vms=vms)
+            learning = Learning(
+                since=cache.revision,
+                why=self._doubt,
+                by=context.node,
+                vms=known_vms(context.views, *context.past.vms),
+                said_off=said_off(context.views),
+            )
         elif context.past.known and not context.views.exists(LEARNT):
             learning = Learning(why="it was in use before", by=context.node, done=now)
         else:

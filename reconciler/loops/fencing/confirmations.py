@@ -15,12 +15,14 @@ from reconciler.loops.host.context import RecordEvent
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer, conflicts
 from reconciler.planning.fencing.confirming import Witness, Word, refusal
+from reconciler.planning.guests.known_nodes import may_be_back
 from reconciler.planning.membership.machines import Machine, accused, machine_of
 from reconciler.planning.timers import Timers
 from reconciler.ports.clock import Clock
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError, InvalidInput
 from reconciler.resources.fencing import ConfirmRecord, FenceRecord
+from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, EventType, Session, dump, load
 from reconciler.resources.transactions import KeyValue
@@ -60,10 +62,11 @@ class Confirmations:
         StoreError."""
         fence, session = keys.fence(word.node), keys.session(word.node)
         for _ in range(ATTEMPTS):
-            found = await self._views.cache.read([fence, session])
+            found = await self._views.cache.read([fence, session, LEARNT])
             fencing, known = _read(found.get(fence), FenceRecord), _read(found.get(session), Session)
             owner = self._owner(word.node, known) if fencing is None else machine_of(fencing)
-            witness = replace(self._witness(), owner=owner, session_age=self._age(found.get(session)))
+            age, doubted = self._age(found.get(session)), may_be_back(self._views, word.node)
+            witness = replace(self._witness(), owner=owner, session_age=age, may_be_back=doubted)
             problem, cure = refusal(word, fencing, known, witness, self._timers)
             if problem:
                 raise ConflictError(problem, cure=cure)
@@ -76,9 +79,10 @@ class Confirmations:
                 by=by,
                 at=self._clock.wall(),
             )
-            compares = {key: found[key].revision if key in found else 0 for key in (fence, session)}
+            renewed = _renewed(word.node, _read(found.get(LEARNT), Learning)) if doubted else {}
+            compares = {key: found[key].revision if key in found else 0 for key in (fence, session, *renewed)}
             result = await self._writer.commit(
-                compares=compares, puts={keys.confirm(word.node): dump(record)}
+                compares=compares, puts={keys.confirm(word.node): dump(record), **renewed}
             )
             if not conflicts(result):
                 log.warning(
@@ -106,6 +110,13 @@ class Confirmations:
         """The host that is to be down. One without VMs may be confirmed too: its address can be blocklisted
         by a fencing of which an older store knows nothing, and another machine may have it."""
         return accused(node, session, self._views.records(keys.CLAIMS, Claim))
+
+
+def _renewed(node: str, learning: Learning | None) -> dict[str, bytes]:
+    """What is written so that an older store's proof counts again."""
+    if learning is None:
+        return {}
+    return {LEARNT: dump(replace(learning, said_off=tuple(it for it in learning.said_off if it != node)))}
 
 
 def _read(item: KeyValue | None, cls: type[T]) -> T | None:

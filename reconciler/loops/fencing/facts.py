@@ -12,6 +12,7 @@ from reconciler.planning.fencing.failover import silence_of
 from reconciler.planning.fencing.judging import Judge, Suspect, Verdict, judge_node
 from reconciler.planning.fencing.proofs import vouched
 from reconciler.planning.fencing.steps import FenceFacts, FencerInfo, order_of
+from reconciler.planning.guests.known_nodes import known_from_before
 from reconciler.planning.membership.liveness import Sight, heard, renews, stands_still
 from reconciler.planning.membership.machines import Machine, accused, called, claimant, machine_of
 from reconciler.planning.migration.steps import hosts_of, share_of
@@ -36,6 +37,7 @@ from reconciler.resources.migrations import MigrationSide
 from reconciler.resources.records import Binding, Claim, DiskClaim, Session
 
 WHOSE = "another machine waits to take the name, and its power may be what the agent switches"
+DISARMED = "{} is not heard since the store was put back, and may have no armed watchdog"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -268,12 +270,10 @@ class FactReader:
         known = self._given.fencers()
         chosen = [f for method in methods for f in known if f.method is method]
         retired = [f for f in known if f.fsid and f.method not in methods]
-        infos = [
-            self._info(fencer, WHOSE)
-            if successor and fencer.method is FenceMethod.AGENT
-            else self._info(fencer, fencer.unready(order) if order is not None else "")
-            for fencer in chosen
-        ]
+        void = {FenceMethod.AGENT: WHOSE} if successor else {}
+        if order is not None and known_from_before(self._given.views, order.node):
+            void[FenceMethod.WATCHDOG] = DISARMED.format(order.node)
+        infos = [self._info(f, void.get(f.method) or (f.unready(order) if order else "")) for f in chosen]
         infos += [self._info(fencer, "it is not among the cluster's `fencing.methods`") for fencer in retired]
         return tuple(infos)
 

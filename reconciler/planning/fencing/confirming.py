@@ -26,13 +26,15 @@ BEGINS_WITHIN = 20.0
 class Witness:
     """What the node that is asked sees: of every member, itself (`me`) included, and for how many seconds it
     has run without a gap. `owner`: the host that has VMs of the node in question, as its claims say;
-    `session_age`: seconds for which that node's session is known here."""
+    `session_age`: seconds for which that node's session is known here. `may_be_back`: only a store that was
+    put back has that host as off."""
 
     me: str
     sights: Sequence[Sight]
     ran_for: float
     owner: Machine | None = None
     session_age: float = 0.0
+    may_be_back: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +65,8 @@ def refusal(
     if record is None:
         return _without_fencing(word, session, witness, timers)
     node = word.node
-    if record.released and record.host_proofs:
+    taken = bool(record.released) and not witness.may_be_back
+    if taken and record.host_proofs:
         return (f"node '{node}' is fenced already ({record.incident}): nothing is left to take from it", "")
     if not record.boot_id:
         return (
@@ -80,9 +83,7 @@ def refusal(
             f"the boot to be confirmed is {record.boot_id}, and what you confirm is {word.boot_id}",
             f"look again at 'vcl describe node {node}'",
         )
-    accused = _Accused(
-        node=node, machine=machine_of(record), session=record.session, taken=bool(record.released)
-    )
+    accused = _Accused(node=node, machine=machine_of(record), session=record.session, taken=taken)
     return _alive(accused, session, witness, timers)
 
 

@@ -7,7 +7,7 @@ from typing import Protocol, TypeVar
 
 from reconciler.planning.guests.whereabouts import Nodes
 from reconciler.resources import keys
-from reconciler.resources.fencing import FenceRecord
+from reconciler.resources.fencing import ConfirmRecord, FenceRecord
 from reconciler.resources.inventories import LEARNT, Inventory, Learning
 from reconciler.resources.membership import Member
 from reconciler.resources.records import Session
@@ -36,10 +36,11 @@ def known_nodes(store: Records, member_keys: Iterable[str], heard: frozenset[str
     members = store.records(keys.MEMBERS, Member)
     # What was proven of a host says nothing of the daemon that has begun since, perhaps on another one.
     proven = {node: fence for node, fence in fences.items() if not _began_since(fence, sessions.get(node))}
+    off = (node for node, fence in proven.items() if fence.host_proofs and node not in heard)
     return Nodes(
         members=frozenset(key.removeprefix(keys.MEMBERS) for key in member_keys),
         inventories=_inventories(store, heard, sessions),
-        down=frozenset(node for node, fence in proven.items() if fence.host_proofs and node not in heard),
+        down=frozenset(node for node in off if not may_be_back(store, node)),
         sought=frozenset(name for name, member in members.items() if member.applicant is not None),
         fenced=frozenset(fences),
         shut_out=frozenset(node for node, fence in proven.items() if _shuts_out(fence)),
@@ -47,6 +48,24 @@ def known_nodes(store: Records, member_keys: Iterable[str], heard: frozenset[str
         begun=frozenset(sessions),
         learning=store.record(LEARNT, Learning),
     )
+
+
+def said_off(store: Records) -> tuple[str, ...]:
+    """The hosts that are proven to be off, or will be by what a person has said."""
+    proven = (node for node, fence in store.records(keys.FENCES, FenceRecord).items() if fence.host_proofs)
+    return tuple(sorted({*proven, *store.records(keys.CONFIRMS, ConfirmRecord)}))
+
+
+def may_be_back(store: Records, node: str) -> bool:
+    """Whether the host is off only by a store that was put back: it may have booted and got VMs since."""
+    learning = store.record(LEARNT, Learning)
+    return learning is not None and node in learning.said_off and known_from_before(store, node)
+
+
+def known_from_before(store: Records, node: str) -> bool:
+    """Whether a person has accepted the store, and the node has said nothing in it since."""
+    learning, said = store.record(LEARNT, Learning), store.record(keys.inventory(node), Inventory)
+    return learning is not None and bool(learning.by) and (said is None or said.revision <= learning.since)
 
 
 def _inventories(

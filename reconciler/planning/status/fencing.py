@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from reconciler.planning.fencing.failover import first, last_running, phase_of, until_it_ran, up
+from reconciler.planning.guests.known_nodes import may_be_back
 from reconciler.planning.status.snapshots import Reader, Snapshot
 from reconciler.resources import keys
 from reconciler.resources.codec import encode
@@ -45,7 +46,7 @@ def fencing_status(reader: Reader, node: str) -> dict[str, Any]:
     record = aside.record(keys.fence(node), FenceRecord)
     if record is None:
         return {"phase": FENCING, "message": f"the store's record {keys.fence(node)} cannot be read"}
-    fenced = bool(record.released)
+    fenced, off = bool(record.released), record.host_proofs and not may_be_back(aside, node)
     shown = encode(record)
     kept = ("incident", "cause", "reason", "epoch", "session", "bootId", "began", "silence", "steps", "vms")
     return {
@@ -56,7 +57,7 @@ def fencing_status(reader: Reader, node: str) -> dict[str, Any]:
         "attempts": encode(record.attempts),
         "missing": list(record.missing),
         **({"waitsFor": _waits_for(aside, record)} if fenced else {}),
-        **({"mayBeOn": True} if fenced and not record.host_proofs else {}),
+        **({"mayBeOn": True} if fenced and not off else {}),
     }
 
 
@@ -184,6 +185,8 @@ def _by_hand(record: FenceRecord) -> str:
 def _waits_for(reader: Reader, record: FenceRecord) -> str:
     session = reader.record(keys.session(record.node), Session)
     if session is None or session.session <= record.session:
+        if may_be_back(reader, record.node):
+            return f"it was off before the store was put back, and is not heard since; {_by_hand(record)}"
         room = f"; for another machine in its place: vcl node confirm-down {record.node}"
         return f"it has not come back{'' if record.host_proofs else room}"
     back = reader.record(keys.returned(record.node), ReturnRecord)

@@ -108,7 +108,7 @@ def dependents(key: str) -> tuple[tuple[Kind, str | None], ...]:
         return ((Kind.NODE, key.removeprefix(keys.FENCES)), (Kind.VIRTUAL_MACHINE, None))
     if key == keys.POWER_INTENT:
         return ((Kind.CLUSTER, None), (Kind.VIRTUAL_MACHINE, None))
-    if key == keys.EPOCH:
+    if key in (keys.EPOCH, LEARNT):
         return ((Kind.NODE, None),)
     if key == keys.CLUSTER:
         return ((Kind.CLUSTER, CLUSTER_NAME), *((kind, None) for kind in _REPORTED))

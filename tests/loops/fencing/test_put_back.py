@@ -1,0 +1,108 @@
+"""What an older store says of a host that was off proves nothing: it may have come back, and got VMs."""
+
+from functools import partial
+
+import pytest
+
+from reconciler.adapters.fencing.watchdog import WatchdogFacts, WatchdogFencer
+from reconciler.planning.status.merge import merged_object
+from reconciler.resources import keys
+from reconciler.resources.errors import ConflictError
+from reconciler.resources.fencing import FenceRecord
+from reconciler.resources.kinds import Kind
+from reconciler.resources.records import Session, load
+from reconciler.sim.people.technicians import confirm_down
+from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.world import World
+from reconciler.testing.confirming import manual_fencer
+from tests.loops.people import ROOT, People, vm
+
+pytestmark = pytest.mark.slow
+
+FILE = "/files/db.root.raw"
+WAITS = "it may run on r3, not heard since"
+
+
+@pytest.fixture
+def people():
+    with World(seed=3) as world:
+        people = People(world, partial(SimCluster, fencers=lambda ports: (manual_fencer(ports),)))
+        people.save(
+            "r3", "apiVersion: vcl/v1\nkind: Node\nmetadata: {name: r3, labels: {at: r3}}\nspec: {}\n"
+        )
+        yield people
+
+
+def backup_without_r3(people, after=20.0):
+    """So many seconds after a person has said that it is down. Since then it has come back, and runs `db`."""
+    r3 = people.world.node("r3")
+    r3.power_off()
+    people.world.run_for(20.0)
+    confirm_down(people.cluster, "r1", "r3")
+    people.world.run_for(after)
+    backup = people.world.storage.cluster.backup()
+    people.world.run_for(20.0)
+    r3.power_on()
+    people.save("db", vm("db", ROOT, nodeSelector="{at: r3}"))
+    people.runs("db", FILE)
+    people.save("db", vm("db", ROOT))
+    return backup
+
+
+def fencing(people):
+    return merged_object(people.cluster.loops("r1").cache, Kind.NODE, "r3")["status"]["fencing"]
+
+
+@pytest.mark.parametrize("after", [20.0, 0.0], ids=["fenced", "only said"])
+def test_a_vm_is_not_started_beside_a_host_that_was_off_when_the_store_was_saved(people, after):
+    backup = backup_without_r3(people, after)
+    assert (keys.fence("r3") in backup.items) == bool(after)
+    people.put_back(backup, but="r3")
+    assert people.disks("db") == (FILE,)
+    people.says("db", WAITS)
+    people.world.node("r3").start()
+    people.world.run_for(60.0)
+    assert people.disks("db") == (FILE,)
+
+
+def test_a_person_says_again_that_it_is_down_and_its_vms_start(people):
+    people.put_back(backup_without_r3(people), but="r3")
+    with pytest.raises(ConflictError, match="its host refuses connections, so it is up"):
+        confirm_down(people.cluster, "r1", "r3")
+    people.world.node("r3").power_off()
+    people.world.run_for(20.0)
+    people.says("db", WAITS)
+    assert fencing(people)["mayBeOn"]
+    assert "if r3 is surely off: vcl node confirm-down r3" in fencing(people)["message"]
+    confirm_down(people.cluster, "r1", "r3")
+    people.runs("db", FILE)
+    assert "mayBeOn" not in fencing(people)
+    with pytest.raises(ConflictError, match="is fenced already"):
+        confirm_down(people.cluster, "r1", "r3")
+
+
+def test_a_watchdog_that_an_older_store_has_as_armed_proves_nothing_until_its_host_is_heard():
+    """Its daemon has disarmed it since, and the lease that says so is as old as the store."""
+    with World(seed=3) as world:
+
+        def armed(node):
+            boot = load(Session, people.stored(keys.session(node))).boot_id
+            return WatchdogFacts(identity="iTCO_wdt", period=10.0, boot_id=boot, lease_age=60.0)
+
+        people = People(world, partial(SimCluster, fencers=lambda _: (WatchdogFencer(armed),)))
+        people.save("db", vm("db", ROOT))
+        people.runs("db", FILE)
+        home, backup = people.home("db"), world.storage.cluster.backup()
+        people.save("web", vm("web"))
+        world.node(home).kill()
+        people.put_back(backup, but=home)
+        world.run_for(300.0)
+        assert people.disks("db") == (FILE,)
+        assert not load(FenceRecord, people.stored(keys.fence(home))).host_proofs
+        people.cluster.hosts[home].accepts = True
+        world.node(home).start()
+        world.run_until(lambda: not people.stored(keys.fence(home)), 120.0, "it has returned")
+        people.runs("db", FILE)
+        world.run_for(30.0)
+        world.node(people.home("db")).power_off()
+        people.runs("db", FILE)
