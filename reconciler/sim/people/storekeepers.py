@@ -1,7 +1,7 @@
 """People who put an older store back, and start all daemons with `--accept-store`, as vcld advises.
 
 They end every daemon first, and wait until nothing of them is on its way to the store any more. Guests run
-on meanwhile.
+on meanwhile. One daemon may be started much later than the others.
 """
 
 from __future__ import annotations
@@ -22,6 +22,8 @@ from reconciler.sim.world.links.storage import LATE_WITHIN
 
 LOOK = 3.0
 READING = 5.0
+LATE = (0.0, 0.0, 20.0, 45.0)
+"""Seconds until the last daemon is started."""
 
 
 class Storekeepers:
@@ -36,6 +38,7 @@ class Storekeepers:
         self._invariants = invariants
         self._random = Random(f"{seed}/storekeepers")
         self._reading = Random(f"{seed}/reading")
+        self._delays = Random(f"{seed}/delays")
         self._taken: Backup | None = None
         self._at_work = False
 
@@ -76,10 +79,13 @@ class Storekeepers:
         if not self._taken.items:
             self._cluster.found()
         self._at_work = False
+        last, late = self._delays.choice(sorted(self._cluster.hosts)), self._delays.choice(LATE)
         for name, host in self._cluster.hosts.items():
             host.accepts = True
             self._read_slowly(host.directory.faults)
-            if world.node(name).on:
+            if late and name == last:
+                world.schedule.call_later(late, world.node(name).start)
+            else:
                 world.node(name).start()
 
     def _read_slowly(self, faults: DirectoryFaults) -> None:
