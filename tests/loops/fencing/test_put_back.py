@@ -57,9 +57,13 @@ def fencing(people):
 def test_a_vm_is_not_started_beside_a_host_that_was_off_when_the_store_was_saved(people, after):
     backup = backup_without_r3(people, after)
     assert (keys.fence("r3") in backup.items) == bool(after)
+    people.world.node("r3").stop()
+    people.world.run_for(3.0)
+    people.world.network.isolate("r3")  # a refused connection would be a sign of life
     people.put_back(backup, but="r3")
     assert people.disks("db") == (FILE,)
     people.says("db", WAITS)
+    people.world.network.heal()
     people.world.node("r3").start()
     people.world.run_for(60.0)
     assert people.disks("db") == (FILE,)
