@@ -76,10 +76,10 @@ class Learning:
     """That every node is to say what runs on it. `since`: the revision from which on answers count, and up to
     which claims prove nothing; `why`, `by`: what made it necessary, and who wrote it.
 
-    `done`: when a majority had answered; nothing is started or ended before. `unheard`: who had not by then;
-    `vms`: what there was then, or before by the nodes' memory, if a person had accepted the store; emptied
-    when all have answered in time. `said_off`: hosts that the accepted store had as off, by a proof or a
-    person's word, and that nobody has confirmed since.
+    `done`: when a majority had answered; nothing is started or ended before. `unheard`: who had not by then,
+    deleted nodes of earlier rounds too; `vms`: what there was then, or before by the nodes' memory, if a
+    person had accepted the store; emptied when all have answered in time. `said_off`: hosts that the accepted
+    store had as off, by a proof or a person's word, and that nobody has confirmed since.
     """
 
     since: int = 0

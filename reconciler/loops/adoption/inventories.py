@@ -20,8 +20,8 @@ from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.whereabouts import Whereabouts, known_vms, of_older_store, outdated
 from reconciler.loops.store.writer import conflicts
-from reconciler.planning.guests.known_nodes import said_off
-from reconciler.planning.guests.whereabouts import asks, is_given_up
+from reconciler.planning.guests.known_nodes import known_nodes, said_off
+from reconciler.planning.guests.whereabouts import asks, is_given_up, untold
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.ports.controller import Adopter, Controller
 from reconciler.resources import keys
@@ -161,10 +161,12 @@ class Inventories:
             if not await drop_old_requests(context):
                 self._changed.set()
                 return
+            nodes = known_nodes(context.views, (item.key for item in cache.prefix(keys.MEMBERS)), frozenset())
             learning = Learning(
                 since=cache.revision,
                 why=self._doubt,
                 by=context.node,
+                unheard=tuple(sorted(nodes.members.union(untold(nodes)))),
                 vms=known_vms(context.views, *context.past.vms),
                 said_off=said_off(context.views),
             )

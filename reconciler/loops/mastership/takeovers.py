@@ -14,7 +14,7 @@ from dataclasses import replace
 from reconciler.loops.placement.context import MasterContext
 from reconciler.loops.placement.writes import placed_status
 from reconciler.loops.store.whereabouts import Whereabouts
-from reconciler.planning.guests.whereabouts import Takeover, answers
+from reconciler.planning.guests.whereabouts import Takeover, answers, untold
 from reconciler.planning.placement.desired import Wish
 from reconciler.planning.placement.master import VmRecords
 from reconciler.planning.placement.needs import needs_of
@@ -79,8 +79,9 @@ class Takeovers:
         if not found.enough:
             return f"waiting for {missing} to say what runs there"
         before = nodes.learning or Learning(why="the store is new")
-        vms = tuple(sorted({*names, *before.vms})) if found.missing and before.by else ()
-        after = replace(before, done=context.clock.wall(), unheard=found.missing, vms=vms)
+        silent = untold(nodes)
+        vms = tuple(sorted({*names, *before.vms})) if silent else ()
+        after = replace(before, done=context.clock.wall(), unheard=silent or found.missing, vms=vms)
         if not await self._write({LEARNT: context.views.cache.revision_of(LEARNT)}, {LEARNT: dump(after)}):
             return "the records have changed"
         if found.missing:

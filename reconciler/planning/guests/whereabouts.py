@@ -8,7 +8,7 @@ that is new, old or rebuilt proves nothing about guests (SAFETY rules 3, 9).
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from reconciler.planning.claims import MAY_GO_ON
 from reconciler.planning.disks.preparing import NAMES, name_key
@@ -130,6 +130,16 @@ def answers(nodes: Nodes, *, patience: bool) -> Answers:
     waits = patience and bool(missing & nodes.heard)
     enough = len(known) >= majority(len(nodes.members)) and not waits
     return Answers(enough=enough, missing=tuple(sorted(missing)))
+
+
+def untold(nodes: Nodes) -> tuple[str, ...]:
+    """Who has said nothing since a person accepted the store, also if it is proven off or deleted by now: its
+    own pools may have images that the store has forgotten."""
+    learning = nodes.learning
+    if learning is None or not learning.by:
+        return ()
+    asked = nodes.members.union(learning.unheard)
+    return tuple(sorted(asked - answered(replace(nodes, members=asked, down=frozenset()), learning.since)))
 
 
 def unlearnt(nodes: Nodes) -> str:

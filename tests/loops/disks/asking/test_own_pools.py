@@ -9,8 +9,10 @@ from reconciler.loops.disks.asking.own_pools import PATIENCE, OwnPools
 from reconciler.loops.store.homes import writes_only_on
 from reconciler.planning.guests.intents import Verb
 from reconciler.resources import keys
+from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.places import OwnImages
 from reconciler.resources.records import load
+from reconciler.sim.guests.guests import ALL, Faults
 from reconciler.sim.people.technicians import confirm_down
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_forget, ask_where_it_is
 from reconciler.sim.scenarios.writing import document
@@ -212,6 +214,37 @@ def test_a_host_that_was_deleted_unheard_may_have_it_until_the_vm_has_run(people
     people.runs("db", FILE)
     people.save("db", vm("db", anew, OWN.replace("root", "data")))
     people.world.run_until(lambda: having(people, "/own/db.data.raw"), 30.0, "a later disk is made unasked")
+
+
+def test_and_the_next_acceptance_of_a_store_does_not_forget_it(people):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.world.node("r3").power_off()
+    people.put_back(backup, but="r3")
+    ask_to_forget(people.cluster, "r1", "r3")
+    people.world.run_for(20.0)
+    backup = people.world.storage.cluster.backup()
+    people.save("web", vm("web", ROOT), wait=10.0)
+    people.put_back(backup, but="r3")
+    people.save("db", vm("db", OWN))
+    people.says("db", "one of that name may be on r3, not heard since")
+    assert having(people) == ["r3"]
+
+
+@pytest.mark.parametrize("ends", [confirm_down, ask_to_forget])
+def test_nor_is_one_forgotten_that_is_proven_off_or_deleted_before_the_others_have_answered(people, ends):
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.world.node("r3").power_off()
+    people.cluster.hosts["r2"].suffer(Faults(unavailable=(ALL,)))
+    people.put_back(backup, but="r3")
+    assert not load(Learning, people.stored(LEARNT)).done
+    ends(people.cluster, "r1", "r3")
+    people.world.run_for(20.0)
+    people.cluster.hosts["r2"].suffer(Faults())
+    people.save("db", vm("db", OWN))
+    people.says("db", "one of that name may be on r3, not heard since")
+    assert having(people) == ["r3"]
 
 
 def test_one_that_was_heard_has_said_what_it_has_before_it_went_off(people):
