@@ -64,7 +64,7 @@ def run(
       vcl node confirm-down r3
       vcl node confirm-down r3 --incident r3-12 --yes
     """
-    from vcl.status.confirming_down import owned, question_text
+    from vcl.status.confirming_down import question_text
 
     name = checked_name(name.removeprefix("node/"))
     if yes and not incident:
@@ -75,7 +75,7 @@ def run(
     client = connect(ctx)
     item = client.object(info_for(Kind.NODE), name)
     vms = client.objects(info_for(Kind.VIRTUAL_MACHINE)).get("items") or []
-    fencing = _under_way(name, part(item, "status"), incident, vms=bool(owned(vms, name)))
+    fencing = _under_way(name, part(item, "status"), incident)
     seen_by = str((client.get("/version") or {}).get("node") or "this node")
     print(question_text(item, vms, now(), seen_by), file=sys.stderr)
     id = str(fencing.get("incident") or "")
@@ -212,12 +212,12 @@ def _depart(ctx: typer.Context, name: str, policy: str, deadline: str, *, yes: b
     return shut_down_node(client, name, policy=policy, timeout=timeout)
 
 
-def _under_way(name: str, status: dict[str, Any], incident: str, *, vms: bool) -> dict[str, Any]:
-    """The fencing to be confirmed, empty when the word is to begin one: the node is gone, and has `vms`.
-    Raises ConflictError; the daemon checks all of it once more."""
+def _under_way(name: str, status: dict[str, Any], incident: str) -> dict[str, Any]:
+    """The fencing to be confirmed, empty when the word is to begin one: the node is gone, also without VMs,
+    which an older store may not know. Raises ConflictError; the daemon checks all of it once more."""
     fencing = part(status, "fencing")
     if not fencing.get("incident"):
-        if vms and not incident and part(status, "liveness").get("standing") in ("Stopped", "Silent"):
+        if not incident and part(status, "liveness").get("standing") in ("Stopped", "Silent"):
             return {}
         raise ConflictError(
             f"no fencing of node '{name}' is under way, so there is nothing to confirm",

@@ -167,10 +167,11 @@ def test_a_node_that_is_not_fenced_cannot_be_confirmed(vcl: Any) -> None:
     assert "no fencing of node 'r1' is under way" in vcl("node", "confirm-down", "r1").err
 
 
-def test_a_word_may_begin_the_fencing_of_a_node_whose_daemon_was_stopped(api: Any) -> None:
+@pytest.mark.parametrize("vms", [("db",), ()], ids=["with VMs", "with none that the store knows"])
+def test_a_word_may_begin_the_fencing_of_a_node_whose_daemon_was_stopped(api: Any, vms) -> None:
     node = merged({keys.member("r3"): {"address": "r3"}}, Kind.NODE, "r3")
     node["status"]["liveness"] = {"standing": "Stopped"}
-    api.add(node, owned("db", "r3"))
+    api.add(node, *(owned(vm, "r3") for vm in vms))
     assert in_a_terminal(api, "r3\n") == 0
     ((path, _, body),) = api.requests("POST")
     assert (path, body["incident"]) == ("nodes/r3/confirm-down", "")
