@@ -12,7 +12,9 @@ from reconciler.loops.membership.trust import Trust
 from reconciler.loops.store.whereabouts import known_vms
 from reconciler.planning.fencing.homecoming import LastRun
 from reconciler.planning.membership.store_memory import Seen, most
+from reconciler.resources import keys
 from reconciler.resources.errors import StoreError
+from reconciler.resources.membership import Member
 
 SEEN_EVERY = 30.0
 """Seconds between looks at the store."""
@@ -67,7 +69,13 @@ class Remembering:
         return True
 
     def _is_behind(self) -> bool:
-        return self._saved is None or self._saved.vms != known_vms(self._node.views)
+        return self._saved is None or self._saved != self._with_names(self._saved)
+
+    def _with_names(self, seen: Seen) -> Seen:
+        views = self._node.views
+        members = views.records(keys.MEMBERS, Member)
+        settled = {name: replace(member, applicant=None) for name, member in members.items()}
+        return replace(seen, vms=known_vms(views), members=settled)
 
     async def _look(self) -> None:
         node = self._node
@@ -78,7 +86,7 @@ class Remembering:
         if now is None:
             return
         self._forgot = self._forgot and not node.inventories.all_marked
-        seen = replace(most(self._seen, replace(now, vms=known_vms(node.views))), forgot=self._forgot)
+        seen = replace(most(self._seen, self._with_names(now)), forgot=self._forgot)
         if seen != self._saved:
             await asyncio.to_thread(self._keep_seen, seen)  # no heartbeat waits for a busy disk
             self._seen = self._saved = seen

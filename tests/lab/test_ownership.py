@@ -132,6 +132,37 @@ def test_a_store_from_the_middle_of_a_migration_neither_ends_nor_resumes_the_gue
     proof.retire("midway")
 
 
+def test_a_host_that_an_accepted_store_has_as_off_is_waited_for_until_a_person_says_it_again(proof) -> None:
+    r1, r2 = proof.nodes["r1"], proof.nodes["r2"]
+
+    def fencing() -> Any:
+        return (r1.ask("get", "node", "r3") or {}).get("status", {}).get("fencing", {})
+
+    def confirm_down() -> bool:
+        words = ("node", "confirm-down", "r3", "--yes", "--incident", fencing().get("incident", "none"))
+        return r1.vcl(*words, check=False).returncode == 0
+
+    proof.run("later", "r3")
+    before = proof.last("later")
+    proof.fault.power_cut("r3")
+    proof.restarts("later", before)
+    proof.until(confirm_down, "the word is taken")
+    proof.until(lambda: not fencing().get("mayBeOn"), "r3 is proven off")
+    r1.vcl("stop", "later", "--force", "--wait")
+    for node in (r1, r2):
+        node.stop_vcld()
+    for node in (r1, r2):
+        node.start_vcld("--accept-store")
+    proof.until(lambda: "before the store was put back" in fencing().get("message", ""), "that is doubted")
+    proof.until(lambda: r1.vcl("start", "later", check=False).returncode == 0, "it is asked for")
+    proof.until(lambda: "may run on r3" in r1.vcl("get", "vm", "later", "-o", "wide").stdout, "it waits")
+    time.sleep(LONG)
+    assert proof.homes("later") == []
+    proof.until(confirm_down, "the word is taken again")
+    proof.until(lambda: proof.homes("later"), "it runs")
+    proof.retire("later")
+
+
 def test_a_guest_that_a_person_migrates_is_taken_over_where_it_runs(proof: Any) -> None:
     source, target = proof.workers()
     moving.prepare_by_hand(proof, target)

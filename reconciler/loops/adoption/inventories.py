@@ -29,6 +29,7 @@ from reconciler.resources.domains import DomainPhase, ExitReason, Gone, Observed
 from reconciler.resources.errors import ControllerUnavailable, DiskError, NotFound, StoreError
 from reconciler.resources.inventories import LEARNT, Departed, Inventory, Learning, Stray
 from reconciler.resources.kinds import Kind
+from reconciler.resources.membership import Member
 from reconciler.resources.records import Claim, EventType, dump
 
 log = logging.getLogger(__name__)
@@ -155,18 +156,21 @@ class Inventories:
         """Have all nodes say what runs on them, once, when this node's store was accepted; and say that it is
         the known one, of a store that was in use before anybody asked."""
         context, cache = self._context, self._context.views.cache
-        now = context.clock.wall()
+        now, joined = context.clock.wall(), dict[str, Member]()
         if self._doubt:
             await self._await_manifests()
             if not await drop_old_requests(context):
                 self._changed.set()
                 return
             nodes = known_nodes(context.views, (item.key for item in cache.prefix(keys.MEMBERS)), frozenset())
+            asked = nodes.members.union(untold(nodes))
+            # They came after the backup, and may run VMs. One that was waited for has been deleted since.
+            joined = {name: it for name, it in context.past.members.items() if name not in asked}
             learning = Learning(
                 since=cache.revision,
                 why=self._doubt,
                 by=context.node,
-                unheard=tuple(sorted(nodes.members.union(untold(nodes)))),
+                unheard=tuple(sorted({*asked, *joined})),
                 vms=known_vms(context.views, *context.past.vms),
                 said_off=said_off(context.views),
             )
@@ -175,8 +179,8 @@ class Inventories:
         else:
             return
         result = await context.writer.commit(
-            compares={LEARNT: cache.revision_of(LEARNT)},
-            puts={LEARNT: dump(learning)},
+            compares={LEARNT: cache.revision_of(LEARNT)} | {keys.member(name): 0 for name in joined},
+            puts={LEARNT: dump(learning)} | {keys.member(name): dump(it) for name, it in joined.items()},
             guards=(keys.SCHEMA, keys.session(context.node)),
         )
         if conflicts(result):

@@ -34,7 +34,8 @@ async def trust(store: Store, known: Seen | None, begun: Begun, *, accept: bool 
     if accept:
         seen = accepted(known, begun.seen) if known is not None and why else known
         vms = known.vms if known is not None else ()
-        past = replace(past, doubt=why or "a person asked for it", vms=vms)
+        members = known.members if known is not None and known.cluster_uid == begun.cluster.uid else {}
+        past = replace(past, doubt=why or "a person asked for it", vms=vms, members=members)
         return Trust(seen=seen, past=past, first=joining(known, begun.seen) if known and why else None)
     past = replace(past, known=known is not None and not why)
     # Until it is accepted or proves to be the right one: its numbers grow from here on.

@@ -8,9 +8,11 @@ by nodes that have noticed. So the transaction that made the last revision seen 
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 
 from reconciler.resources.domains import Observed
+from reconciler.resources.membership import Member
 
 ACCEPT = (
     "nothing is started or stopped; put the right store back or, if this one is right, start vcld once with "
@@ -28,6 +30,7 @@ class Seen:
     `doubted`: the store that came after this was found to be another one, and nobody has accepted it.
     `clusters`: those to which the node belonged before this one, or which it has begun to join.
     `vms`: the names of those that the cluster had: they may run, whatever an older store and the files say.
+    `members`: its nodes: those that an older store lacks may run them.
     `forgot`: the node began without a memory, and may still have guests of a cluster that it does not know.
     """
 
@@ -40,20 +43,22 @@ class Seen:
     clusters: tuple[str, ...] = ()
     forgot: bool = False
     vms: tuple[str, ...] = ()
+    members: Mapping[str, Member] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StorePast:
     """What this node remembers of its store, for its loops. `clusters`: to which it has belonged; `forgot`:
     these may not be all, and a domain that names the node is its own. `doubt`: why the store was not the
-    expected one, when a person has accepted it; `known`: it is the one that this node knew. `vms`: as in
-    Seen."""
+    expected one, when a person has accepted it; `known`: it is the one that this node knew. `vms`, `members`:
+    as in Seen; the latter not of another cluster."""
 
     clusters: tuple[str, ...] = ()
     forgot: bool = True
     doubt: str = ""
     known: bool = False
     vms: tuple[str, ...] = ()
+    members: Mapping[str, Member] = field(default_factory=dict)
 
     def owns(self, domain: Observed, node: str, cluster_uid: str) -> bool:
         """Whether vcl made the domain for this node's cluster, or for one that the node belonged to."""
@@ -120,4 +125,5 @@ def most(before: Seen | None, now: Seen) -> Seen:
         session=max(before.session, now.session),
         clusters=before.clusters,
         vms=newer.vms,
+        members=newer.members,
     )

@@ -1,4 +1,4 @@
-"""What an older store says of a host that was off proves nothing: it may have come back, and got VMs."""
+"""That an older store has a host as off, or not at all, proves nothing: it may have come, and got VMs."""
 
 from functools import partial
 
@@ -9,9 +9,11 @@ from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError
 from reconciler.resources.fencing import FenceRecord
+from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Session, load
 from reconciler.sim.people.technicians import confirm_down
+from reconciler.sim.scenarios.verbs import ask_to_forget
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.confirming import manual_fencer
@@ -27,26 +29,27 @@ WAITS = "it may run on r3, not heard since"
 def people():
     with World(seed=3) as world:
         people = People(world, partial(SimCluster, fencers=lambda ports: (manual_fencer(ports),)))
-        people.save(
-            "r3", "apiVersion: vcl/v1\nkind: Node\nmetadata: {name: r3, labels: {at: r3}}\nspec: {}\n"
-        )
         yield people
 
 
 def backup_without_r3(people, after=20.0):
     """So many seconds after a person has said that it is down. Since then it has come back, and runs `db`."""
-    r3 = people.world.node("r3")
-    r3.power_off()
+    people.world.node("r3").power_off()
     people.world.run_for(20.0)
     confirm_down(people.cluster, "r1", "r3")
     people.world.run_for(after)
     backup = people.world.storage.cluster.backup()
     people.world.run_for(20.0)
-    r3.power_on()
+    comes_and_gets_db(people)
+    return backup
+
+
+def comes_and_gets_db(people):
+    people.world.node("r3").power_on()
+    people.save("r3", "apiVersion: vcl/v1\nkind: Node\nmetadata: {name: r3, labels: {at: r3}}\nspec: {}\n")
     people.save("db", vm("db", ROOT, nodeSelector="{at: r3}"))
     people.runs("db", FILE)
     people.save("db", vm("db", ROOT))
-    return backup
 
 
 def fencing(people):
@@ -83,6 +86,42 @@ def test_a_person_says_again_that_it_is_down_and_its_vms_start(people):
     assert "mayBeOn" not in fencing(people)
     with pytest.raises(ConflictError, match="is fenced already"):
         confirm_down(people.cluster, "r1", "r3")
+
+
+def put_back_from_before_r3_joined(people):
+    people.world.node("r3").power_off()
+    people.world.run_for(20.0)
+    ask_to_forget(people.cluster, "r1", "r3")
+    people.world.run_for(5.0)
+    backup = people.world.storage.cluster.backup()
+    assert keys.member("r3") not in backup.items
+    comes_and_gets_db(people)
+    people.put_back(backup, but="r3")
+
+
+def test_a_host_that_has_joined_since_the_store_was_saved_is_waited_for(people):
+    put_back_from_before_r3_joined(people)
+    assert people.disks("db") == (FILE,)
+    people.says("db", WAITS)
+    people.world.node("r3").start()
+    people.world.run_for(60.0)
+    assert (people.home("db"), people.disks("db")) == ("r3", (FILE,))
+
+
+def test_until_it_is_deleted_which_a_node_that_remembers_it_does_not_take_back(people):
+    put_back_from_before_r3_joined(people)
+    people.world.node("r3").power_off()
+    people.world.run_for(20.0)
+    r2, memory = people.cluster.hosts["r2"], people.cluster.hosts["r2"].seen
+    assert "r3" in memory.members
+    ask_to_forget(people.cluster, "r1", "r3")
+    people.runs("db", FILE)
+    people.world.node("r2").kill()
+    r2.seen, r2.accepts = memory, True
+    people.world.node("r2").start()
+    people.world.run_for(30.0)
+    assert load(Learning, people.stored(LEARNT)).by == "r2"
+    assert people.stored(keys.member("r3")) is None
 
 
 def test_a_watchdog_that_an_older_store_has_as_armed_proves_nothing_until_its_host_is_heard():
