@@ -72,3 +72,12 @@ def test_builds_that_begin_at_once_fetch_the_packages_once(
     with ThreadPoolExecutor() as workers:
         list(workers.map(builder.build, [tmp_path] * 3, [tmp_path / "cache"] * 3))
     assert len(fetched) == 1
+
+
+def test_a_download_that_hangs_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "apt-get").write_text("#!/bin/sh\nexec /bin/sleep 30\n")
+    (tmp_path / "apt-get").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(builder, "PATIENCE", 0.1)
+    with pytest.raises(builder.BuildFailed, match=r"look at the network: apt-get download: not done in 0\.1"):
+        builder._download(tmp_path, ["qemu-guest-agent"])

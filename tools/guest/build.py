@@ -48,6 +48,8 @@ MODULES = [
 """In the order in which they are loaded; what they depend on is put before them."""
 FILE_SYSTEM = ["crc32c_generic", "ext4"]
 """Loaded when a disk has such a file system."""
+PATIENCE = 900.0
+"""Seconds for the download, and for unpacking a package; other builds wait meanwhile."""
 
 
 class BuildFailed(Exception):
@@ -179,7 +181,10 @@ def _download(cache: Path, packages: list[str]) -> None:
 
 
 def _run(command: list[str], what: str, cwd: Path | None = None) -> None:
-    done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, check=False)
+    try:
+        done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, check=False, timeout=PATIENCE)
+    except subprocess.TimeoutExpired as error:
+        raise BuildFailed(f"cannot {what}: {' '.join(command[:2])}: not done in {PATIENCE:g} s") from error
     if done.returncode:
         last = (done.stderr.strip().splitlines() or ["no message"])[-1]
         raise BuildFailed(f"cannot {what}: {' '.join(command[:2])}: {last}")
