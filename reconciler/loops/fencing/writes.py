@@ -81,6 +81,8 @@ class FencingWrites:
             if claim is None or claim.node == record.node or record.node not in hosts_of(claim):
                 taken.append(vm)
             if claim is not None and record.node in hosts_of(claim):
+                if claim.migration is not None and claim.migration.target == record.node:
+                    deletes.append(keys.returned(record.node))  # the guest may have come since it said so
                 left = without(claim, record.node)
                 if claim.migration is not None and hosts_of(left):
                     puts[claim_key] = dump(left)
@@ -91,7 +93,7 @@ class FencingWrites:
             if binding is not None and binding.node == record.node:
                 deletes.append(binding_key)
         puts[keys.fence(record.node)] = dump(released(record, taken, stamp))
-        await self._commit(compares=compares, puts=puts, deletes=deletes)
+        await self._commit(compares=compares, puts=puts, deletes=list(dict.fromkeys(deletes)))
         return tuple(taken)
 
     def _with_both(self, claim: Claim) -> Claim:

@@ -192,6 +192,7 @@ class Migrations:
             overdue=self._overdue(record, waits=bool(turn)),
             leaving=self._leaving(record),
             target_ends=views.node_in_force(record.target).shutdown is not None,
+            target_fenced=views.exists(keys.fence(record.target)),
             older=of_older_store(views, keys.migration(record.id)),
         )
 

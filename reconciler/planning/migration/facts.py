@@ -94,8 +94,9 @@ class Facts:
     """`claim`: as the store has it. `sides`, `sessions`: by node; what was said in an earlier session is not
     taken for what is. `obstacle`: why it cannot be opened at all; `turn`: what it waits for until its turn
     has come, `hitch` afterwards. `overdue`: its time is up. `leaving`: the migration was deleted or the VM is
-    to stop, and why. `target_ends`: the target's host goes down. `older`: the record was not written since a
-    person accepted the store; sides like that are left out."""
+    to stop, and why. `target_ends`: the target's host goes down; `target_fenced`: a fencing of it is
+    recorded. `older`: the record was not written since a person accepted the store; sides like that are left
+    out."""
 
     record: MigrationRecord
     claim: Claim | None
@@ -107,4 +108,5 @@ class Facts:
     overdue: bool = False
     leaving: str = ""
     target_ends: bool = False
+    target_fenced: bool = False
     older: bool = False

@@ -214,6 +214,8 @@ def _await_target(
         return Abort(reason=f"it does not run on node {moving.source} any more")
     if target is None or not target.ready:
         return _awaited(facts, f"node {moving.target} to be ready for it")
+    if facts.target_fenced:  # it is back, and has said that nothing is left on it
+        return Abort(reason=f"node {moving.target} is being fenced", retry=True)
     if target.displaced:
         return Abort(reason=f"node {moving.target} has another domain called {facts.record.vm}", retry=True)
     return Go(phase=MigrationPhase.RUNNING)

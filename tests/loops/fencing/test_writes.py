@@ -15,7 +15,7 @@ from reconciler.loops.store.writer import Writer
 from reconciler.planning.fencing.record import Stamp
 from reconciler.planning.migration.steps import without
 from reconciler.resources import keys
-from reconciler.resources.fencing import FenceCause, FenceRecord
+from reconciler.resources.fencing import FenceCause, FenceRecord, ReturnRecord
 from reconciler.resources.migrations import ClaimMigration, MigrationPhase, MigrationSide
 from reconciler.resources.records import (
     Binding,
@@ -131,6 +131,14 @@ async def test_of_a_migrated_vm_the_claim_names_the_other_host_still(source: str
         assert cache.get(keys.disk("f/vms//1")) is not None
         assert cache.get(keys.binding("web")) is not None
     assert taken == (("web",) if source == "r2" else ())
+
+
+@pytest.mark.parametrize(("source", "target"), [("r1", "r2"), ("r2", "r3")])
+async def test_a_target_has_to_show_again_that_it_is_empty(source: str, target: str) -> None:
+    """The guest may have come since it did."""
+    shown = {keys.returned("r2"): dump(ReturnRecord(session=3, boot_id="b", machine_id="m"))}
+    async with released(on_its_way(source, target) | shown, ("web",)) as (cache, _):
+        assert (cache.get(keys.returned("r2")) is None) == (target == "r2")
 
 
 @pytest.mark.parametrize(("source", "target"), [("r1", "r2"), ("r2", "r3")])

@@ -78,6 +78,21 @@ def test_whichever_daemon_is_killed_at_whatever_moment_one_copy_runs_in_the_end(
     lab.until_counting()
 
 
+def test_no_guest_is_sent_to_a_host_that_is_being_fenced_though_it_is_back(lab: Lab) -> None:
+    """It has said that nothing is left on it, and would be let in again with the copy."""
+    target, (before,) = lab.world.node(lab.target), lab.cluster.guests(lab.source)
+    at(lab, "migration:Open", target.pause)
+    lab.site.blocklist.failures = 3
+    lab.world.run_until(lambda: lab.stored(keys.fence(lab.target)), 30.0, "its fencing has begun")
+    target.resume()
+    ended = lab.until_ended()
+    assert (ended.phase, ended.retry) == (MigrationPhase.FAILED, True)
+    assert f"node {lab.target} is being fenced" in ended.message
+    assert not lab.cluster.guests(lab.target)
+    lab.until_counting()
+    assert [guest.incarnation for guest in lab.cluster.guests(lab.source)] == [before.incarnation]
+
+
 @pytest.mark.parametrize(("who", "end"), [("source", "stop"), ("source", "kill"), ("target", "stop")])
 def test_a_guest_keeps_its_memory_while_vcld_is_restarted_on_a_host(lab: Lab, who: str, end: str) -> None:
     """As an upgrade does, while the hypervisor goes on with the copying, and after its end."""
