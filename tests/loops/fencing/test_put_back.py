@@ -28,8 +28,7 @@ WAITS = "it may run on r3, not heard since"
 @pytest.fixture
 def people():
     with World(seed=3) as world:
-        people = People(world, partial(SimCluster, fencers=lambda ports: (manual_fencer(ports),)))
-        yield people
+        yield People(world, partial(SimCluster, fencers=lambda ports: (manual_fencer(ports),)))
 
 
 def backup_without_r3(people, after=20.0):

@@ -54,6 +54,14 @@ def has_run_on(people, host):
     people.save("db", vm("db", OWN, runStrategy="Halted"), wait=10.0)
 
 
+def older_store_without_r3(people):
+    """It does not know that `db` has run there, and that host has been off since before it was put back."""
+    backup = people.world.storage.cluster.backup()
+    has_run_on(people, "r3")
+    people.world.node("r3").power_off()
+    people.put_back(backup, but="r3")
+
+
 def runs_on(people, host, path=FILE):
     """At its first try."""
     people.runs("db", path)
@@ -139,10 +147,7 @@ def test_a_source_that_all_nodes_have_takes_it_nowhere(people, host):
 
 
 def test_a_host_that_was_not_heard_since_an_older_store_may_have_it_though_it_is_off(people):
-    backup = people.world.storage.cluster.backup()
-    has_run_on(people, "r3")
-    people.world.node("r3").power_off()
-    people.put_back(backup, but="r3")
+    older_store_without_r3(people)
     confirm_down(people.cluster, "r1", "r3")
     people.world.run_for(20.0)
     people.save("db", vm("db", OWN))
@@ -185,10 +190,7 @@ def test_a_host_that_has_not_accepted_the_store_says_what_it_has_before_what_it_
 
 
 def test_and_also_of_a_vm_that_is_started_later(people):
-    backup = people.world.storage.cluster.backup()
-    has_run_on(people, "r3")
-    people.world.node("r3").power_off()
-    people.put_back(backup, but="r3")
+    older_store_without_r3(people)
     people.cluster.hosts["r3"].accepts = False
     people.world.node("r3").power_on()
     put(people, "r3", path="/own/web.root.raw")
@@ -199,10 +201,7 @@ def test_and_also_of_a_vm_that_is_started_later(people):
 
 
 def test_a_host_that_was_deleted_unheard_may_have_it_until_the_vm_has_run(people):
-    backup = people.world.storage.cluster.backup()
-    has_run_on(people, "r3")
-    people.world.node("r3").power_off()
-    people.put_back(backup, but="r3")
+    older_store_without_r3(people)
     ask_to_forget(people.cluster, "r1", "r3")
     people.world.run_for(20.0)
     assert people.stored(keys.member("r3")) is None
@@ -217,10 +216,7 @@ def test_a_host_that_was_deleted_unheard_may_have_it_until_the_vm_has_run(people
 
 
 def test_and_the_next_acceptance_of_a_store_does_not_forget_it(people):
-    backup = people.world.storage.cluster.backup()
-    has_run_on(people, "r3")
-    people.world.node("r3").power_off()
-    people.put_back(backup, but="r3")
+    older_store_without_r3(people)
     ask_to_forget(people.cluster, "r1", "r3")
     people.world.run_for(20.0)
     backup = people.world.storage.cluster.backup()
