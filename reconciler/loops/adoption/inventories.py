@@ -20,7 +20,7 @@ from reconciler.loops.disks.layers import record_layers
 from reconciler.loops.host.context import NodeContext
 from reconciler.loops.store.whereabouts import Whereabouts, known_vms, of_older_store, outdated
 from reconciler.loops.store.writer import conflicts
-from reconciler.planning.guests.known_nodes import known_nodes, said_off
+from reconciler.planning.guests.known_nodes import said_off
 from reconciler.planning.guests.whereabouts import asks, is_given_up, untold
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.ports.controller import Adopter, Controller
@@ -162,7 +162,7 @@ class Inventories:
             if not await drop_old_requests(context):
                 self._changed.set()
                 return
-            nodes = known_nodes(context.views, (item.key for item in cache.prefix(keys.MEMBERS)), frozenset())
+            nodes = self._others.nodes_now()
             asked = nodes.members.union(untold(nodes))
             # They came after the backup, and may run VMs. One that was waited for has been deleted since.
             joined = {name: it for name, it in context.past.members.items() if name not in asked}
