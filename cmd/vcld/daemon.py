@@ -12,7 +12,6 @@ from functools import partial
 from typing import Any
 
 from reconciler.adapters.ceph.bindings import require_rados
-from reconciler.adapters.fencing.watchdog import WatchdogFacts
 from reconciler.adapters.host.event_loop import first_of
 from reconciler.adapters.host.instance_lock import InstanceLock
 from reconciler.adapters.host.machine.health import HealthProbe
@@ -23,6 +22,7 @@ from reconciler.adapters.logs.handler import ClusterLogHandler
 from reconciler.adapters.manifests.directory import LocalManifestDirectory
 from reconciler.adapters.store.seen import SeenFile
 from reconciler.loops.assembly import Node, assemble
+from reconciler.loops.fencing.watchdog_proof import WatchdogFacts, facts_of
 from reconciler.loops.guests.intents import Intents
 from reconciler.loops.host.supervisor import Supervisor
 from reconciler.loops.logs.cluster_log import ClusterLog
@@ -56,11 +56,11 @@ from reconciler.resources.errors import StoreError, VclError
 from reconciler.resources.infrastructure import StoragePoolSpec
 from reconciler.resources.membership import NodeHealth
 from reconciler.resources.rebalancing import RebalanceRecord
-from reconciler.resources.records import SchemaRecord, Session
+from reconciler.resources.records import SchemaRecord
 from vcld.access import https_port, note, secret_of, users_of, way_to
 from vcld.beside import notifying, other_nodes, status_tree
 from vcld.config import Config, StoreType
-from vcld.fencing import Fencers, agent_watch, facts_of, keeper_of
+from vcld.fencing import Fencers, agent_watch, keeper_of
 from vcld.measuring import samples, scrape_port
 from vcld.parts import CLOCK, IDS, Outside, Way, entry, node_ports, open_store, version_info
 from vcld.storeless.homecoming import Homecoming, ShutOut
@@ -332,10 +332,7 @@ class Daemon:
 
     def _watchdog_of(self, name: str) -> WatchdogFacts | None:
         node = self._node
-        if node is None:
-            return None
-        age = next((sight.lease_age for sight in node.membership.sights() if sight.name == name), None)
-        return facts_of(node.views.record(keys.session(name), Session), age)
+        return facts_of(node.views, node.membership, name) if node is not None else None
 
     def _pool_specs(self) -> Mapping[str, StoragePoolSpec]:
         return self._node.pools.specs() if self._node is not None else {}

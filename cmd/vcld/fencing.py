@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING
 
 from reconciler.adapters.fencing.agent import AgentFencer
 from reconciler.adapters.fencing.manual import ManualFencer
-from reconciler.adapters.fencing.watchdog import NoWatchdog, Watchdog, WatchdogFacts, WatchdogFencer
+from reconciler.adapters.fencing.watchdog import NoWatchdog, Watchdog
 from reconciler.loops.assembly import Node
 from reconciler.loops.fencing.agents import FenceAgentContext, FenceAgentWatch
 from reconciler.loops.fencing.watchdog import WatchdogKeeper
+from reconciler.loops.fencing.watchdog_proof import WatchdogFacts, WatchdogFencer
 from reconciler.ports.clock import Clock
 from reconciler.ports.fencer import Fencer
 from reconciler.ports.store import Store
@@ -18,7 +19,7 @@ from reconciler.resources import keys
 from reconciler.resources.errors import FenceFailed
 from reconciler.resources.fencing import ConfirmRecord
 from reconciler.resources.infrastructure import PoolType, StoragePoolSpec
-from reconciler.resources.records import Session, load
+from reconciler.resources.records import load
 from vcld.config import Config, StoreType
 
 if TYPE_CHECKING:
@@ -118,16 +119,6 @@ def keeper_of(config: Config, clock: Clock) -> WatchdogKeeper | None:
             raise FenceFailed(str(error), cure="correct `watchdog` in vcld's configuration") from error
 
     return WatchdogKeeper(arm, clock)
-
-
-def facts_of(session: Session | None, lease_age: float | None) -> WatchdogFacts | None:
-    """A node's watchdog, by its session and for how long this node has watched its lease stand still."""
-    if session is None or session.watchdog is None or lease_age is None:
-        return None
-    armed = session.watchdog
-    return WatchdogFacts(
-        identity=armed.identity, period=armed.period, boot_id=session.boot_id, lease_age=lease_age
-    )
 
 
 async def _confirm(store: Store, node: str) -> ConfirmRecord | None:

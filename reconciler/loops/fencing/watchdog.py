@@ -1,4 +1,4 @@
-"""Arms and feeds this host's hardware watchdog: see adapters/fencing/watchdog.py for what others conclude.
+"""Arms and feeds this host's hardware watchdog: see watchdog_proof.py for what others conclude.
 
 Invariants (SAFETY rule 14): it is armed only once a lease was acknowledged, and recorded in session/NODE only
 after that; fed only by a lease that was sent half a period ago at most; and disarmed only when the store has
@@ -12,6 +12,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 
+from reconciler.planning.fencing.watchdog import may_feed
 from reconciler.ports.clock import Clock
 from reconciler.resources.errors import FenceFailed, StoreError
 from reconciler.resources.records import ArmedWatchdog
@@ -32,8 +33,8 @@ class Device(Protocol):
     identity: str
     period: float
 
-    def feed(self, now: float, sent: float | None) -> bool:
-        """Feed it if the lease that was acknowledged last was sent recently enough; whether it was."""
+    def feed(self) -> None:
+        """Its period begins anew."""
         ...
 
     def close(self) -> None:
@@ -74,7 +75,9 @@ class WatchdogKeeper:
                 log.error("the hardware watchdog is not used: %s", error)
                 return RETRY
             log.info("%s armed, %.0f s", self._device.identity, self._device.period)
-        if not self._device.feed(self._clock.monotonic(), sent):
+        if may_feed(self._clock.monotonic(), sent, self._device.period):
+            self._device.feed()
+        else:
             log.warning("the watchdog is not fed: no lease was acknowledged lately; this host will be reset")
         return min(1.0, self._device.period / 10)
 

@@ -10,15 +10,9 @@ from pathlib import Path
 import pytest
 
 from reconciler.adapters.fencing.manual import ManualFencer
-from reconciler.adapters.fencing.watchdog import (
-    MARGIN,
-    NoWatchdog,
-    Watchdog,
-    WatchdogFacts,
-    WatchdogFencer,
-)
+from reconciler.adapters.fencing.watchdog import NoWatchdog, Watchdog
 from reconciler.resources.errors import FenceFailed, StoreUnavailable
-from reconciler.resources.fencing import ConfirmedDown, ConfirmRecord, FenceOrder, WatchdogExpired
+from reconciler.resources.fencing import ConfirmedDown, ConfirmRecord, FenceOrder
 from reconciler.testing.fencer_contract import CountingGuard
 
 ORDER = FenceOrder(id="id", node="r3", incident="r3-5", boot_id="boot-1")
@@ -57,38 +51,6 @@ async def test_a_store_that_does_not_answer_is_no_confirmation() -> None:
         await ManualFencer(read).fence(ORDER, CountingGuard(), timeout=1.0)
 
 
-FACTS = WatchdogFacts(identity="iTCO_wdt", period=10.0, boot_id="boot-1", lease_age=25.0)
-
-
-def watchdog(facts: WatchdogFacts | None) -> WatchdogFencer:
-    return WatchdogFencer(lambda node: facts)
-
-
-async def test_others_wait_two_periods_and_a_margin() -> None:
-    proof = await watchdog(FACTS).fence(ORDER, CountingGuard(), timeout=1.0)
-    assert proof == WatchdogExpired(device="iTCO_wdt", seconds=25.0)
-    early = replace(FACTS, lease_age=2 * 10.0 + MARGIN - 0.1)
-    with pytest.raises(FenceFailed, match="for sure in 0 s"):
-        await watchdog(early).fence(ORDER, CountingGuard(), timeout=1.0)
-
-
-@pytest.mark.parametrize(
-    ("facts", "why"),
-    [
-        (None, "no armed hardware watchdog"),
-        (replace(FACTS, identity="Software Watchdog"), "which is no proof"),
-        (replace(FACTS, identity=""), "which is no proof"),
-        (replace(FACTS, boot_id="boot-0"), "in another boot"),
-    ],
-)
-async def test_a_watchdog_that_cannot_be_counted_on_is_no_proof(
-    facts: WatchdogFacts | None, why: str
-) -> None:
-    assert why in watchdog(facts).unready(ORDER)
-    with pytest.raises(FenceFailed, match=why):
-        await watchdog(facts).fence(ORDER, CountingGuard(), timeout=1.0)
-
-
 class FakeDevice:
     """What the kernel's driver answers to ioctl."""
 
@@ -116,16 +78,11 @@ def device(tmp_path: Path) -> Path:
     return path
 
 
-def test_it_is_fed_only_while_the_lease_that_was_acknowledged_was_sent_half_a_period_ago(
-    device: Path,
-) -> None:
+def test_it_has_the_period_that_the_device_can_keep_and_is_fed_by_a_write(device: Path) -> None:
     fake = FakeDevice()
     armed = Watchdog.open(str(device), 12, ioctl=fake.ioctl)
     assert (armed.identity, armed.period, fake.asked) == ("iTCO_wdt", 10.0, 12)
-    assert armed.feed(now=100.0, sent=95.1)
-    assert not armed.feed(now=100.0, sent=95.0)
-    assert not armed.feed(now=100.0, sent=None)
-    assert not armed.feed(now=100.0, sent=100.1), "a lease from the future is none"
+    armed.feed()
     assert device.read_bytes() == b"\0"
     armed.close()
     assert device.read_bytes() == b"\0V"
@@ -150,9 +107,3 @@ def test_a_file_that_is_no_watchdog_is_refused(device: Path, tmp_path: Path) -> 
         Watchdog.open(str(tmp_path / "absent"), 10)
     with pytest.raises(NoWatchdog, match="does not tell its period"):
         Watchdog.open(str(device), 10, ioctl=FakeDevice(nearest=0).ioctl)
-
-
-def test_a_host_is_reset_before_the_others_count_on_it() -> None:
-    """The last feeding is less than half a period after the lease was sent; the reset a period after that."""
-    period = 10.0
-    assert period / 2 + period < 2 * period + MARGIN

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from reconciler.adapters.fencing.watchdog import WatchdogFacts, WatchdogFencer
+from reconciler.loops.fencing.watchdog_proof import WatchdogFacts, WatchdogFencer
 from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+
+import pytest
 
 from reconciler.loops.fencing.watchdog import RETRY, WatchdogKeeper
 from reconciler.resources.errors import FenceFailed, StoreUnavailable
@@ -16,12 +18,11 @@ class Dog:
 
     identity: str = "iTCO_wdt"
     period: float = 30.0
-    fed: list[float | None] = field(default_factory=list)
+    fed: int = 0
     closed: bool = False
 
-    def feed(self, now: float, sent: float | None) -> bool:
-        self.fed.append(sent)
-        return sent is not None
+    def feed(self) -> None:
+        self.fed += 1
 
     def close(self) -> None:
         self.closed = True
@@ -38,9 +39,9 @@ def test_it_is_armed_with_the_first_acknowledged_lease_and_recorded_only_then() 
     dog = Dog()
     kept = keeper(dog)
     kept.step(None)
-    assert (kept.armed(), dog.fed) == (None, [])
+    assert (kept.armed(), dog.fed) == (None, 0)
     kept.step(0.0)
-    assert (kept.armed(), dog.fed) == (ARMED, [0.0])
+    assert (kept.armed(), dog.fed) == (ARMED, 1)
 
 
 def test_it_goes_on_in_the_next_session_which_has_no_lease_at_first() -> None:
@@ -48,7 +49,14 @@ def test_it_goes_on_in_the_next_session_which_has_no_lease_at_first() -> None:
     kept = keeper(dog)
     kept.step(0.0)
     kept.step(None)
-    assert (kept.armed(), dog.fed) == (ARMED, [0.0, None])
+    assert (kept.armed(), dog.fed) == (ARMED, 1)
+
+
+@pytest.mark.parametrize(("ago", "fed"), [(14.9, 1), (15.0, 0), (-0.1, 0)])
+def test_it_is_fed_only_by_a_lease_that_was_sent_less_than_half_a_period_ago(ago, fed):
+    dog = Dog()
+    keeper(dog).step(-ago)
+    assert dog.fed == fed
 
 
 def test_a_device_that_cannot_be_used_is_no_watchdog() -> None:

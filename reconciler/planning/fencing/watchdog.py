@@ -1,0 +1,22 @@
+"""When a host feeds its hardware watchdog, and when the others can count on its reset (SAFETY rule 14)."""
+
+from __future__ import annotations
+
+MARGIN = 5.0
+"""Seconds: the clocks of two hosts do not run alike, and a reset takes a moment."""
+_SOFTWARE = ("software watchdog", "softdog")
+
+
+def may_feed(now: float, sent: float | None, period: float) -> bool:
+    """`sent`: when the last acknowledged lease was. Both are this host's monotonic seconds."""
+    return sent is not None and 0.0 <= now - sent < period / 2
+
+
+def reset_within(period: float) -> float:
+    """Seconds for which the lease has to stand still."""
+    return 2 * period + MARGIN
+
+
+def software(identity: str) -> bool:
+    """Whether this is the kernel's own timer: it dies with the kernel, so it proves nothing."""
+    return not identity or identity.lower() in _SOFTWARE
