@@ -129,8 +129,8 @@ def _run(plan: Plan, patience: float) -> tuple[float, str]:
         f"seed {plan.seed}: {outcome.epochs} masters, {outcome.saves} saves, {outcome.acknowledged} "
         f"applies acknowledged, {outcome.fencings} fencings, {outcome.writes} writes, "
         f"{outcome.replaced} machines replaced, {outcome.put_back} stores put back, "
-        f"{outcome.restored} disks restored, {outcome.cloned} cloned, {outcome.ambushes} ambushes; "
-        f"all well {outcome.well_after:.1f} s after the last fault"
+        f"{outcome.restored} disks restored, {outcome.cloned} cloned, {outcome.ambushes} ambushes, "
+        f"{outcome.expired} watchdogs expired; all well {outcome.well_after:.1f} s after the last fault"
     )
 
 

@@ -238,7 +238,7 @@ class Daemon:
         writer = Writer(outside.store, cache, IDS)
         probe = HealthProbe(self._config.state_path)
         directory = LocalManifestDirectory(self._config.manifests_path, node=entry(self._config).host.node)
-        fencers = Fencers(self._config, outside.store, self._pool_specs, self._watchdog_of)
+        fencers = Fencers(self._config, outside.store, self._pool_specs, self._watchdog_of, CLOCK)
         shut_out = ShutOut(outside.addresses, fencers.listed, lambda: node.cache.healthy, self._anew.set)
         way = Way(
             health=lambda: self._health(probe),

@@ -35,12 +35,13 @@ class Fencers:
         store: Store,
         pools: Callable[[], Mapping[str, StoragePoolSpec]],
         watchdogs: Callable[[str], WatchdogFacts | None],
+        clock: Clock,
     ) -> None:
         self._pools = pools
         self._config = config
         self._hosts: tuple[Fencer, ...] = (
             AgentFencer(),
-            WatchdogFencer(watchdogs),
+            WatchdogFencer(watchdogs, clock),
             ManualFencer(lambda node: _confirm(store, node)),
         )
         self.clusters: CephClusters | None = self._clusters()

@@ -96,6 +96,14 @@ class FenceFailed(VclError):
     """A fencer gave no proof. What it did may have worked, or work later: it is tried again."""
 
 
+class FenceNotYet(FenceFailed):
+    """A fencer expects its proof in so many `seconds`: the pause before the next attempt is no longer."""
+
+    def __init__(self, message: str, seconds: float) -> None:
+        super().__init__(message)
+        self.seconds = seconds
+
+
 class NodeUnreachable(VclError):
     """The daemon of another node cannot be asked; nothing is known of what it does."""
 

@@ -107,7 +107,7 @@ class PoweredOff:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WatchdogExpired:
-    """The host's hardware watchdog has reset it: nothing fed it for two periods and a margin."""
+    """The host's hardware watchdog has reset it: its lease has stood still for so many `seconds`."""
 
     device: str
     seconds: float

@@ -27,6 +27,8 @@ from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
 from reconciler.sim.people.disks import IMAGE_FILE, THEIR_VMS, DiskPeople
 from reconciler.sim.people.hermits import Hermits
+from reconciler.sim.people.hosts.electricians import Electricians
+from reconciler.sim.people.hosts.technicians import Technicians
 from reconciler.sim.people.keeping.archivists import Archivists
 from reconciler.sim.people.keeping.cloners import COPIES, Cloners
 from reconciler.sim.people.keeping.keepers import Keepers
@@ -34,7 +36,6 @@ from reconciler.sim.people.operators import Operators
 from reconciler.sim.people.stewards import Stewards
 from reconciler.sim.people.storekeepers import Storekeepers
 from reconciler.sim.people.strangers import Strangers
-from reconciler.sim.people.technicians import Technicians
 from reconciler.sim.people.users import VMS, Users
 from reconciler.sim.scenarios.ambushes import Ambushes
 from reconciler.sim.scenarios.expect import acting, differing, running, stored, wanted
@@ -76,10 +77,21 @@ KINDS = {
     "guests": "guests crash, hang and refuse things, hypervisors and Ceph are slow",
     "gear": "VMs have UEFI, TPMs and GPUs, get memory while they run, and start after each other",
     "strangers": "other programs open images, and some die with their lock",
+    "watchdogs": "hosts have hardware watchdogs, VMs have files, and outages last minutes",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
-NEED_FENCING = ("machines", "disks", "snapshots", "clones", "restores", "operators", "guests", "strangers")
+NEED_FENCING = (
+    "machines",
+    "disks",
+    "snapshots",
+    "clones",
+    "restores",
+    "operators",
+    "guests",
+    "strangers",
+    "watchdogs",
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,6 +126,7 @@ class Plan:
     guests: bool = False
     gear: bool = False
     strangers: bool = False
+    watchdogs: bool = False
     ambushes: bool = False
 
     def __str__(self) -> str:
@@ -145,7 +158,7 @@ class Outcome:
     `fencings`: hosts shut out of Ceph; `writes`: of guests; `moved`: migrations that succeeded;
     `acknowledged`: applies that a user was told had succeeded; `replaced`: machines;
     `put_back`: stores; `restored`: images that were made of backups, `cloned`: of snapshots;
-    `ambushes`: that sprang."""
+    `ambushes`: that sprang; `expired`: watchdogs that were taken as a proof."""
 
     virtual: float
     well_after: float
@@ -161,6 +174,7 @@ class Outcome:
     restored: int = 0
     cloned: int = 0
     ambushes: int = 0
+    expired: int = 0
 
 
 def soak(plan: Plan, parse: ParseFile, people: PeopleFencer | None = None) -> Outcome:
@@ -249,6 +263,8 @@ class _Run:
             Monitors(self._site, plan.seed).begin(agenda)
             if plan.strangers:
                 Strangers(self._site, plan.seed).begin(agenda, plan.pace)
+        if plan.watchdogs:
+            Electricians(self._cluster, agenda, plan.seed).begin(plan.pace)
         ambushes = Ambushes(self._cluster, agenda, plan.seed)
         if plan.ambushes:
             ambushes.begin(plan.pace)
@@ -270,6 +286,7 @@ class _Run:
             restored=self._site.restored if self._site is not None else 0,
             cloned=self._site.cloned if self._site is not None else 0,
             ambushes=ambushes.sprung,
+            expired=sum("ProofFound" in line.text and "by watchdog" in line.text for line in world.log.lines),
         )
 
     def _afterwards(self) -> float:

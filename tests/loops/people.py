@@ -46,6 +46,18 @@ def domain(*files: str, system: str = "") -> str:
     return f"<domain><os>{system}</os><devices>{disks}</devices></domain>"
 
 
+def with_watchdogs(period: float):
+    """Makes a cluster whose hosts have such."""
+
+    def make(*given):
+        cluster = SimCluster(*given)
+        for host in cluster.hosts.values():
+            host.watchdog = period
+        return cluster
+
+    return make
+
+
 def put_back(cluster: SimCluster, backup: object, but: str = "", audits: Invariants | None = None) -> None:
     """That store, which all nodes accept but this one, whose vcld stays off."""
     for name in cluster.hosts:

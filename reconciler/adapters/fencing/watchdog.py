@@ -15,6 +15,8 @@ from reconciler.planning.fencing.watchdog import software
 _GET_SUPPORT = 0x80285700  # _IOR('W', 0, struct watchdog_info): options, firmware version, identity[32]
 _SET_TIMEOUT = 0xC0045706  # _IOWR('W', 6, int)
 _GET_TIMEOUT = 0x80045707  # _IOR('W', 7, int)
+_MAGIC_CLOSE = 0x0100  # without this option, every close disarms it
+_IPMI = "IPMI"  # its driver names no options, and has the magic close
 
 Ioctl = Callable[[int, int, bytes], bytes]
 
@@ -41,11 +43,12 @@ class Watchdog:
         except OSError as error:
             raise NoWatchdog(f"{path}: {error.strerror}") from error
         try:
-            identity = (
-                ioctl(descriptor, _GET_SUPPORT, bytes(40))[8:].split(b"\0")[0].decode("ascii", "replace")
-            )
+            options, _, name = struct.unpack("II32s", ioctl(descriptor, _GET_SUPPORT, bytes(40)))
+            identity = name.split(b"\0")[0].decode("ascii", "replace")
             if software(identity):
                 raise NoWatchdog(f"{path} is {identity!r}: it dies with the kernel, and is no proof")
+            if not options & _MAGIC_CLOSE and identity != _IPMI:
+                raise NoWatchdog(f"{path} is {identity!r}: it stops when vcld is killed, and is no proof")
             ioctl(descriptor, _SET_TIMEOUT, struct.pack("i", period))
             (actual,) = struct.unpack("i", ioctl(descriptor, _GET_TIMEOUT, bytes(4)))
             if actual <= 0:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from typing import TypeVar, assert_never
@@ -53,7 +54,7 @@ from reconciler.planning.membership.machines import Machine, machine_of
 from reconciler.ports.clock import Clock, Ids
 from reconciler.ports.fencer import Fencer, Guard
 from reconciler.resources import keys
-from reconciler.resources.errors import ConflictError, FenceFailed, StoreError
+from reconciler.resources.errors import ConflictError, FenceFailed, FenceNotYet, StoreError
 from reconciler.resources.fencing import FenceMethod, FenceRecord
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Epoch, EventType, Session
@@ -305,9 +306,11 @@ class Fencing:
                 return await call()
         except (FenceFailed, TimeoutError) as error:
             why = str(error) or f"it did not answer within {timeout:g} s"
+            longest = error.seconds + LOOK if isinstance(error, FenceNotYet) else math.inf
         before = record.attempt(fencer.id)
         done = failed(record, fencer.id, why, self._stamp(record))
-        self._rest(record, fencer, delay(done.attempt(fencer.id).failures, self._context.ids.jitter()))
+        pause = delay(done.attempt(fencer.id).failures, self._context.ids.jitter())
+        self._rest(record, fencer, min(pause, longest))
         await self._writes.save(done)
         if (before.error, before.failures == 0) != (done.attempt(fencer.id).error, False):
             message = f"{record.incident}: {fencer.id}: {why}; it is tried again"

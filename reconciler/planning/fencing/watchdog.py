@@ -13,8 +13,12 @@ def may_feed(now: float, sent: float | None, period: float) -> bool:
 
 
 def reset_within(period: float) -> float:
-    """Seconds for which the lease has to stand still."""
-    return 2 * period + MARGIN
+    """Seconds for which the lease has to stand still.
+
+    The daemon decides to feed for half a period. Each of three things may then take almost a whole one: until
+    it gets to write, on a host that swaps; until it ends, when Linux feeds the device once more
+    (`watchdog_release`); and until the reset."""
+    return 3.5 * period + MARGIN
 
 
 def software(identity: str) -> bool:

@@ -14,6 +14,7 @@
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
 * A copy that a fence excuses does not go on running while its daemon can pause it (zombie_audit.py).
+* No watchdog is taken to have reset a host that is up in that boot.
 * In a random run, no guest is ended or moved for nothing.
 * No loop fails or logs an error, also not for one round or one VM, and none repeats itself without a pause.
 """
@@ -23,11 +24,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from operator import le, lt
 
 from reconciler.loops.manifests.reader import digest
 from reconciler.planning.manifests.placing_files import keeps_conflict
 from reconciler.resources import keys
 from reconciler.resources.domains import PauseReason
+from reconciler.resources.fencing import FenceRecord
 from reconciler.resources.images import RbdName
 from reconciler.resources.records import Claim, DiskClaim, Epoch, Session, load
 from reconciler.resources.texts import read
@@ -48,8 +51,9 @@ MASTERS = (keys.BINDINGS, keys.MASTER_STATUS)
 """What only the master writes."""
 SPINS, WINDOW = 100, 10.0
 """A node that says the same so often within so many seconds does not pause between its tries."""
-ERROR = re.compile(r"ERROR (?!\S+takeovers:|\S+ this daemon waits|.*No space left)")
-"""But for what people must mend: a guest beside the record's, a daemon that is not let in, a full disk."""
+ERROR = re.compile(r"ERROR (?!\S+takeovers:|\S+ (this daemon waits|the watchdog stays)|.*No space left)")
+"""But for what people must mend: a guest beside the record's, a daemon that is not let in, a full disk,
+a watchdog that stays armed."""
 FIGURES = re.compile(r"(?<=[ (])[\d.]+(?= )")
 
 
@@ -235,6 +239,8 @@ class Invariants:
                 self._follow_claim(put.key, claim)
             elif put.key.startswith(keys.DISKS):
                 self._follow_image(put.key, load(DiskClaim, put.value))
+            elif put.key.startswith(keys.FENCES):
+                self._follow_fence(load(FenceRecord, put.value))
             elif put.key.startswith(keys.TPMS):
                 self._follow_tpm(put.key, remembered(put.value), txn)
             elif put.key.startswith(keys.MANIFESTS):
@@ -248,6 +254,12 @@ class Invariants:
         if holder != epoch.holder:
             self._broken.append(f"{holder} acted with epoch {epoch.epoch}, which {epoch.holder} took")
 
+    def _follow_fence(self, record: FenceRecord) -> None:
+        over = {proof.boot_id for proof in record.watchdog}
+        for node in self._cluster.world.nodes:
+            if node.on and node.boot_id in over:
+                self._broken.append(f"{node.name} is up, and its watchdog is taken to have reset it")
+
     def _follow_tpm(self, key: str, now: dict[str, str], txn: Txn) -> None:
         claims = (load(Claim, put.value) for put in txn.puts if put.key.startswith(keys.CLAIMS))
         if any(not claim.node for claim in claims) and key not in self._tpms:
@@ -257,9 +269,12 @@ class Invariants:
             self._broken.append(f"{key} goes back from {before} to {now}")
 
     def _follow_session(self, key: str, now: Session) -> None:
-        """A higher number, or the same with more clients."""
-        before = self._sessions.get(key)
-        if before is not None and not (before.session, {*before.clients}) < (now.session, {*now.clients}):
+        """A higher number, or the same with more clients; a host with a watchdog also writes for that."""
+        before, host = self._sessions.get(key), self._cluster.nodes.get(key.removeprefix(keys.SESSIONS))
+        grows = le if host is not None and self._cluster.hosts[host].watchdog else lt
+        if before is not None and not grows(
+            (before.session, {*before.clients}), (now.session, {*now.clients})
+        ):
             self._broken.append(f"{key} went from {before.session} to {now.session}")
         self._sessions[key] = now
 

@@ -18,6 +18,8 @@ from random import Random
 
 from reconciler.loops.assembly import Node as Loops
 from reconciler.loops.assembly import assemble
+from reconciler.loops.fencing.watchdog import WatchdogKeeper
+from reconciler.loops.fencing.watchdog_proof import WatchdogFencer, facts_of
 from reconciler.loops.guests.node_status import NodeFacts
 from reconciler.loops.host.supervisor import Life, Supervisor
 from reconciler.loops.membership.session import (
@@ -73,6 +75,7 @@ from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.hosts import Host
 from reconciler.sim.site.lobby import WaitingRoom
 from reconciler.sim.site.ports import POOL_NAME, POOL_SPEC, SiteFencer, SiteGuests, SiteRbd
+from reconciler.sim.site.watchdog import SimWatchdog
 from reconciler.sim.site.wire import site_of
 from reconciler.sim.world import NodePorts, World
 from reconciler.sim.world.links.transport import SimTransport
@@ -164,6 +167,7 @@ class SimCluster:
             bases=before.bases,
             stopped=before.stopped,
             devices=before.devices,
+            watchdog=before.watchdog,
             files=SimFiles(fsid=name, mounted=self.files),
         )
 
@@ -231,10 +235,12 @@ class SimCluster:
             wire = SimTransport(self.world.network, ports.loop, host.node, host=ports.name)
             ports = replace(ports, transport=wire)
         keeper = OrderKeeper(host.orders, ports.clock, host.node, ports.boot_id)
-        while await self._run(ports, keeper):
+        arm = partial(SimWatchdog, self.world, ports.name, host.watchdog)
+        dog = WatchdogKeeper(arm, ports.clock) if host.watchdog else None
+        while await self._run(ports, keeper, dog):
             pass
 
-    async def _run(self, ports: NodePorts, keeper: OrderKeeper) -> bool:
+    async def _run(self, ports: NodePorts, keeper: OrderKeeper, dog: WatchdogKeeper | None) -> bool:
         """Whether to begin anew."""
         host = self.hosts[ports.name]
         host.running, host.refused, host.clients, host.requests = None, "", [], set()
@@ -266,10 +272,12 @@ class SimCluster:
             ports.log(f"frozen: {trusted.frozen}")
         host.seen = trusted.first or host.seen
         over = asyncio.Event()
-        loops = host.running = self._assemble((ports, keeper), host, identity, begun, cache, trusted, over)
+        loops = host.running = self._assemble(
+            (ports, keeper, dog), host, identity, begun, cache, trusted, over
+        )
         supervisor = Supervisor(ports.clock, ports.ids)
-        supervisor.start({**loops.loops(), **_beside(host, loops, trusted)})
-        await self._until_stopped(loops, supervisor, over)
+        supervisor.start({**loops.loops(), **_beside(host, loops, trusted, dog)})
+        await self._until_stopped(loops, supervisor, over, dog)
         for request in host.requests:
             request.cancel()
         return over.is_set()
@@ -371,7 +379,7 @@ class SimCluster:
 
     def _assemble(
         self,
-        given: tuple[NodePorts, OrderKeeper],
+        given: tuple[NodePorts, OrderKeeper, WatchdogKeeper | None],
         host: Host,
         entry: Entry,
         begun: Begun,
@@ -379,8 +387,12 @@ class SimCluster:
         trusted: Trust,
         over: asyncio.Event,
     ) -> Loops:
-        ports, keeper = given
-        fencers = self._fencers(ports)
+        ports, keeper, dog = given
+        fencers = tuple(self._fencers(ports))
+        if any(each.watchdog for each in self.hosts.values()):
+            fencers += (
+                WatchdogFencer(lambda name: facts_of(loops.views, loops.membership, name), ports.clock),
+            )
         outside = LoopPorts(
             entry=entry,
             clock=ports.clock,
@@ -407,13 +419,15 @@ class SimCluster:
             timers=self._timers,
             fencers=(lambda: fencers) if fencers else None,
             osds=self._osds(ports),
+            armed=dog.armed if dog is not None else lambda: None,
             begin_anew=over.set,
             shut_out=lambda: self.site is not None and not cache.healthy and self.site.shuts_out(ports.name),
             reached=lambda point: self._reached(ports.name, point),
             past=trusted.past,
         )
         writer = Writer(ports.store, cache, ports.ids)
-        return assemble(outside, begun, cache, writer, lambda: trusted.frozen)
+        loops = assemble(outside, begun, cache, writer, lambda: trusted.frozen)
+        return loops
 
     def _goes_off(self, name: str) -> None:
         """Its host, a moment after it was told to: whoever tells it runs there."""
@@ -440,7 +454,9 @@ class SimCluster:
         return {name: self.site.images.fsid for name, spec in specs if spec.rbd is not None}
 
     @staticmethod
-    async def _until_stopped(loops: Loops, supervisor: Supervisor, over: asyncio.Event) -> None:
+    async def _until_stopped(
+        loops: Loops, supervisor: Supervisor, over: asyncio.Event, dog: WatchdogKeeper | None
+    ) -> None:
         """Until SIGTERM, then the clean end of a daemon; or until the session is over, and nothing is left
         to end cleanly."""
         try:
@@ -448,6 +464,8 @@ class SimCluster:
             await supervisor.stop()
             return
         except asyncio.CancelledError:
+            if dog is not None:
+                await dog.retire(loops.clients.confirm)
             await supervisor.stop()
             with contextlib.suppress(StoreError):
                 await loops.events.flush()
@@ -472,13 +490,15 @@ def _opened_again(before: MemoryManifestDirectory, node: str) -> MemoryManifestD
     return found
 
 
-def _beside(host: Host, loops: Loops, trusted: Trust) -> Mapping[str, Life]:
+def _beside(host: Host, loops: Loops, trusted: Trust, dog: WatchdogKeeper | None) -> Mapping[str, Life]:
     """What the daemon runs besides the node's loops."""
     clock = loops.ports.clock
     liveness = Liveness(lambda: view_of(loops), clock, loops.ports.timers.mesh_heartbeat)
     tree = StatusTreeLoop(loops.cache, host.status, clock, merge=liveness.merged)
     liveness.subscribe(lambda names: tree.mark(frozenset(keys.member(name) for name in names)))
     beside: dict[str, Life] = {"liveness": liveness.run, "status": tree.run}
+    if dog is not None and not trusted.frozen:
+        beside["watchdog"] = partial(dog.run, lambda: loops.membership.renewed_at)
     if host.last_run is not None:
         keep_seen, keep_run = partial(setattr, host, "seen"), partial(setattr, host, "last_run")
         remembering = Remembering(loops, trusted, host.last_run, keep_seen=keep_seen, keep_run=keep_run)

@@ -48,6 +48,8 @@ class Host:
     """Those that its guests can have, from its next start on."""
     processor: str = ""
     """As of DummyOptions, from its next start on."""
+    watchdog: float = 0.0
+    """The period of the one that its daemon arms, from its next start on; 0: none."""
     release: Release = field(default_factory=Release)
     bases: MemoryBaseStore = field(default_factory=MemoryBaseStore)
     stopped: MemoryStoppedList = field(default_factory=MemoryStoppedList)

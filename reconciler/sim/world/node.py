@@ -82,6 +82,8 @@ class Node:
         self.disk: dict[str, Any] = {}
         self.memory: dict[str, Any] = {}
         self.starts = 0
+        self.at_end: list[Callable[[], None]] = []
+        """Called when the process that runs now ends, however."""
         self.wall = WallClock(world.schedule)
         self._world = world
         self._program = program
@@ -273,6 +275,8 @@ class Node:
     def _end(self) -> None:
         ports, self._ports, self._main = self._ports, None, None
         self.paused = self._stopping = self._again = False
+        while self.at_end:
+            self.at_end.pop()()
         if ports is not None:
             ports.loop.drop()
             self._world.network.leave(ports.transport)

@@ -54,7 +54,8 @@ async def test_a_store_that_does_not_answer_is_no_confirmation() -> None:
 class FakeDevice:
     """What the kernel's driver answers to ioctl."""
 
-    def __init__(self, identity: str = "iTCO_wdt", nearest: int = 10) -> None:
+    def __init__(self, identity: str = "iTCO_wdt", nearest: int = 10, options: int = 0x8180) -> None:
+        self.options = options
         self.identity = identity
         self.nearest = nearest
         self.asked = 0
@@ -62,7 +63,7 @@ class FakeDevice:
     def ioctl(self, descriptor: int, request: int, data: bytes) -> bytes:
         match request & 0xFF:
             case 0:
-                return struct.pack("II32s", 0x8180, 0, self.identity.encode())
+                return struct.pack("II32s", self.options, 0, self.identity.encode())
             case 6:
                 (self.asked,) = struct.unpack("i", data)
                 return data
@@ -97,6 +98,18 @@ def test_an_orderly_end_disarms_it(device: Path) -> None:
 def test_a_software_watchdog_is_refused_and_left_disarmed(device: Path, identity: str) -> None:
     with pytest.raises(NoWatchdog, match="no proof"):
         Watchdog.open(str(device), 10, ioctl=FakeDevice(identity).ioctl)
+    assert device.read_bytes() == b"V"
+
+
+def test_a_device_that_every_close_disarms_is_refused(device):
+    """Linux stops one without WDIOF_MAGICCLOSE when the daemon is killed, and the guests go on."""
+    with pytest.raises(NoWatchdog, match="stops when vcld is killed"):
+        Watchdog.open(str(device), 10, ioctl=FakeDevice(options=0x8080).ioctl)
+    assert device.read_bytes() == b"V"
+
+
+def test_that_of_a_bmc_is_taken_though_its_driver_names_no_options(device):
+    Watchdog.open(str(device), 10, ioctl=FakeDevice("IPMI", options=0).ioctl).close()
     assert device.read_bytes() == b"V"
 
 

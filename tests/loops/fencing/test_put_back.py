@@ -4,20 +4,19 @@ from functools import partial
 
 import pytest
 
-from reconciler.loops.fencing.watchdog_proof import WatchdogFacts, WatchdogFencer
 from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError
 from reconciler.resources.fencing import FenceRecord
 from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Session, load
-from reconciler.sim.people.technicians import confirm_down
+from reconciler.resources.records import load
+from reconciler.sim.people.hosts.technicians import confirm_down
 from reconciler.sim.scenarios.verbs import ask_to_forget
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import World
 from reconciler.testing.confirming import manual_fencer
-from tests.loops.people import ROOT, People, vm
+from tests.loops.people import ROOT, People, vm, with_watchdogs
 
 pytestmark = pytest.mark.slow
 
@@ -124,18 +123,18 @@ def test_until_it_is_deleted_which_a_node_that_remembers_it_does_not_take_back(p
 
 
 def test_a_watchdog_that_an_older_store_has_as_armed_proves_nothing_until_its_host_is_heard():
-    """Its daemon has disarmed it since, and the lease that says so is as old as the store."""
+    """Since then, a daemon has run there without it."""
     with World(seed=3) as world:
-
-        def armed(node):
-            boot = load(Session, people.stored(keys.session(node))).boot_id
-            return WatchdogFacts(identity="iTCO_wdt", period=10.0, boot_id=boot, lease_age=60.0)
-
-        people = People(world, partial(SimCluster, fencers=lambda _: (WatchdogFencer(armed),)))
+        people = People(world, with_watchdogs(10.0))
         people.save("db", vm("db", ROOT))
         people.runs("db", FILE)
         home, backup = people.home("db"), world.storage.cluster.backup()
         people.save("web", vm("web"))
+        people.cluster.hosts[home].watchdog = 0.0
+        world.node(home).stop()
+        world.node(home).start()
+        world.run_for(10.0)
+        people.cluster.hosts[home].watchdog = 10.0
         world.node(home).kill()
         people.put_back(backup, but=home)
         world.run_for(300.0)

@@ -24,7 +24,7 @@ from reconciler.resources.status import Phase, VmNodeStatus
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Faults, Guest, Life
 from reconciler.sim.people import by_hand
-from reconciler.sim.people.technicians import confirm_down
+from reconciler.sim.people.hosts.technicians import confirm_down
 from reconciler.sim.scenarios.expect import stored
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_delete, ask_to_forget, ask_to_shut_down
 from reconciler.sim.site.ceph import SiteCeph

@@ -21,7 +21,7 @@ from reconciler.resources.membership import Member
 from reconciler.resources.records import Binding, Claim, Session, dump, load
 from reconciler.resources.transactions import Put, Txn
 from reconciler.sim.guests.guests import Life
-from reconciler.sim.people.technicians import confirm_down
+from reconciler.sim.people.hosts.technicians import confirm_down
 from reconciler.sim.site.ceph import SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.site.ports import POOL_NAME, SiteFencer

@@ -113,6 +113,11 @@ def test_vms_are_made_of_snapshots_that_others_roll_back_to_and_delete() -> None
     assert soak(plan, parse).cloned > 0
 
 
+def test_watchdogs_reset_hosts_before_the_others_count_on_it() -> None:
+    plan = Plan(seed=2, seconds=300.0, density=0.01, pace=5.0, fencing=True, watchdogs=True)
+    assert soak(plan, parse).expired > 0
+
+
 def test_accidents_in_the_middle_of_starts_and_hand_overs_break_nothing() -> None:
     plan = Plan(seed=1, seconds=90.0, density=0.01, pace=1.0, fencing=True, moves=True, ambushes=True)
     assert soak(plan, parse).ambushes > 5

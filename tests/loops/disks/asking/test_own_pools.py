@@ -13,7 +13,7 @@ from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.places import OwnImages
 from reconciler.resources.records import load
 from reconciler.sim.guests.guests import ALL, Faults
-from reconciler.sim.people.technicians import confirm_down
+from reconciler.sim.people.hosts.technicians import confirm_down
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_forget, ask_where_it_is
 from reconciler.sim.scenarios.writing import document
 from reconciler.sim.site.cluster import SimCluster

@@ -8,7 +8,7 @@ import pytest
 
 from reconciler.resources import keys
 from reconciler.resources.transactions import Put, Txn
-from reconciler.sim.people.technicians import Technicians
+from reconciler.sim.people.hosts.technicians import Technicians
 from reconciler.sim.site.ports import SiteFencer
 from reconciler.sim.world import Agenda, World
 from reconciler.testing.confirming import manual_fencer

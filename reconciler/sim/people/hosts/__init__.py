@@ -1,0 +1,1 @@
+"""People who see to whole machines."""
