@@ -28,6 +28,7 @@ from reconciler.sim.people.caretakers import Caretakers, Movers
 from reconciler.sim.people.disks import IMAGE_FILE, THEIR_VMS, DiskPeople
 from reconciler.sim.people.hermits import Hermits
 from reconciler.sim.people.hosts.electricians import Electricians
+from reconciler.sim.people.hosts.outfitters import Outfitters
 from reconciler.sim.people.hosts.technicians import Technicians
 from reconciler.sim.people.keeping.archivists import Archivists
 from reconciler.sim.people.keeping.cloners import COPIES, Cloners
@@ -78,6 +79,7 @@ KINDS = {
     "gear": "VMs have UEFI, TPMs and GPUs, get memory while they run, and start after each other",
     "strangers": "other programs open images, and some die with their lock",
     "watchdogs": "hosts have hardware watchdogs, VMs have files, and outages last minutes",
+    "joins": "a host joins, and nodes are deleted and come back",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
 """The flags of a Plan."""
@@ -91,6 +93,7 @@ NEED_FENCING = (
     "guests",
     "strangers",
     "watchdogs",
+    "joins",
 )
 
 
@@ -127,6 +130,7 @@ class Plan:
     gear: bool = False
     strangers: bool = False
     watchdogs: bool = False
+    joins: bool = False
     ambushes: bool = False
 
     def __str__(self) -> str:
@@ -158,7 +162,8 @@ class Outcome:
     `fencings`: hosts shut out of Ceph; `writes`: of guests; `moved`: migrations that succeeded;
     `acknowledged`: applies that a user was told had succeeded; `replaced`: machines;
     `put_back`: stores; `restored`: images that were made of backups, `cloned`: of snapshots;
-    `ambushes`: that sprang; `expired`: watchdogs that were taken as a proof."""
+    `ambushes`: that sprang; `expired`: watchdogs that were taken as a proof;
+    `deleted`: nodes."""
 
     virtual: float
     well_after: float
@@ -175,6 +180,7 @@ class Outcome:
     cloned: int = 0
     ambushes: int = 0
     expired: int = 0
+    deleted: int = 0
 
 
 def soak(plan: Plan, parse: ParseFile, people: PeopleFencer | None = None) -> Outcome:
@@ -265,6 +271,8 @@ class _Run:
                 Strangers(self._site, plan.seed).begin(agenda, plan.pace)
         if plan.watchdogs:
             Electricians(self._cluster, agenda, plan.seed).begin(plan.pace)
+        if plan.joins:
+            Outfitters(self._cluster, agenda, plan.seed).begin(plan.pace)
         ambushes = Ambushes(self._cluster, agenda, plan.seed)
         if plan.ambushes:
             ambushes.begin(plan.pace)
@@ -286,6 +294,7 @@ class _Run:
             restored=self._site.restored if self._site is not None else 0,
             cloned=self._site.cloned if self._site is not None else 0,
             ambushes=ambushes.sprung,
+            deleted=sum("no member any more" in line.text for line in world.log.lines),
             expired=sum("ProofFound" in line.text and "by watchdog" in line.text for line in world.log.lines),
         )
 

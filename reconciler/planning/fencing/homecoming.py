@@ -63,7 +63,7 @@ def way_in(last: LastRun | None, now: LastRun) -> str:
     if last is not None and speaks_for(last, now):
         return (
             f"nothing of the cluster may be left on it; `vcl describe node {now.node}` on another node says "
-            "what its return waits for. If the store was made anew since, reboot this host"
+            "what its return waits for. If that node was deleted or the store made anew, reboot this host"
         )
     if last is not None and speaks_for(last, replace(now, node=last.node)):
         return (
@@ -73,8 +73,9 @@ def way_in(last: LastRun | None, now: LastRun) -> str:
     return (
         f"see that what was node {now.node} before is off, then say so on another node: "
         f"`vcl node confirm-down {now.node}`. If that is refused because this host answers, switch this "
-        "host off, say it again, and switch it on. If the store was made anew since, no node knows of the "
-        "fence: once that machine is off, `ceph osd blocklist rm ADDRESS:0/0` lets this host in"
+        "host off, say it again, and switch it on. If the node that had this address was deleted or the "
+        "store made anew, no node lifts the fence: once that machine is off, "
+        "`ceph osd blocklist rm ADDRESS:0/0` lets this host in"
     )
 
 

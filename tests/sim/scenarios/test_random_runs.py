@@ -118,6 +118,11 @@ def test_watchdogs_reset_hosts_before_the_others_count_on_it() -> None:
     assert soak(plan, parse).expired > 0
 
 
+def test_a_host_joins_and_nodes_are_deleted_and_come_back() -> None:
+    plan = Plan(seed=10681002, seconds=200.0, density=0.03, fencing=True, joins=True)
+    assert soak(plan, parse).deleted > 0
+
+
 def test_accidents_in_the_middle_of_starts_and_hand_overs_break_nothing() -> None:
     plan = Plan(seed=1, seconds=90.0, density=0.01, pace=1.0, fencing=True, moves=True, ambushes=True)
     assert soak(plan, parse).ambushes > 5
