@@ -130,8 +130,8 @@ def _run(plan: Plan, patience: float) -> tuple[float, str]:
         f"applies acknowledged, {outcome.fencings} fencings, {outcome.writes} writes, "
         f"{outcome.replaced} machines replaced, {outcome.put_back} stores put back, "
         f"{outcome.restored} disks restored, {outcome.cloned} cloned, {outcome.ambushes} ambushes, "
-        f"{outcome.expired} watchdogs expired, {outcome.deleted} nodes deleted; "
-        f"all well {outcome.well_after:.1f} s after the last fault"
+        f"{outcome.expired} watchdogs expired, {outcome.switched} hosts switched off, "
+        f"{outcome.deleted} nodes deleted; all well {outcome.well_after:.1f} s after the last fault"
     )
 
 

@@ -141,7 +141,7 @@ class SimCephFencer:
 
 
 class SimPowerFencer:
-    """The twin of a fence agent: `switch` takes the power from a host; `hang`: the BMC is dead."""
+    """The twin of a fence agent: `switch` takes a host's power after `delay`; `hang`: the BMC is dead."""
 
     method = FenceMethod.AGENT
     fsid = ""
@@ -149,6 +149,7 @@ class SimPowerFencer:
     def __init__(self, switch: Callable[[str], None], id: str = "agent") -> None:
         self.id: str = id
         self.hang = False
+        self.delay = 0.05
         self._switch = switch
 
     def unready(self, order: FenceOrder) -> str:
@@ -161,7 +162,7 @@ class SimPowerFencer:
         if self.hang:
             await asyncio.sleep(timeout)
             raise FenceFailed(f"the power switch of {order.node} did not answer within {timeout:g} s")
-        await asyncio.sleep(0.05)
+        await asyncio.sleep(self.delay)
         self._switch(order.node)
         return PoweredOff(agent="sim")
 

@@ -7,7 +7,7 @@ A run follows from its values: the same ones give the same run, and a failure na
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from random import Random
 from typing import TypeAlias
@@ -29,6 +29,7 @@ from reconciler.sim.people.disks import IMAGE_FILE, THEIR_VMS, DiskPeople
 from reconciler.sim.people.hermits import Hermits
 from reconciler.sim.people.hosts.electricians import Electricians
 from reconciler.sim.people.hosts.outfitters import Outfitters
+from reconciler.sim.people.hosts.switches import Switches
 from reconciler.sim.people.hosts.technicians import Technicians
 from reconciler.sim.people.keeping.archivists import Archivists
 from reconciler.sim.people.keeping.cloners import COPIES, Cloners
@@ -79,6 +80,7 @@ KINDS = {
     "gear": "VMs have UEFI, TPMs and GPUs, get memory while they run, and start after each other",
     "strangers": "other programs open images, and some die with their lock",
     "watchdogs": "hosts have hardware watchdogs, VMs have files, and outages last minutes",
+    "agents": "hosts have fence agents and OSDs, VMs have files, and outages are long",
     "joins": "a host joins, and nodes are deleted and come back",
     "ambushes": "more faults, and more people, right at a write to the store",
 }
@@ -93,6 +95,7 @@ NEED_FENCING = (
     "guests",
     "strangers",
     "watchdogs",
+    "agents",
     "joins",
 )
 
@@ -130,6 +133,7 @@ class Plan:
     gear: bool = False
     strangers: bool = False
     watchdogs: bool = False
+    agents: bool = False
     joins: bool = False
     ambushes: bool = False
 
@@ -163,7 +167,7 @@ class Outcome:
     `acknowledged`: applies that a user was told had succeeded; `replaced`: machines;
     `put_back`: stores; `restored`: images that were made of backups, `cloned`: of snapshots;
     `ambushes`: that sprang; `expired`: watchdogs that were taken as a proof;
-    `deleted`: nodes."""
+    `deleted`: nodes; `switched`: hosts that fence agents switched off."""
 
     virtual: float
     well_after: float
@@ -181,6 +185,7 @@ class Outcome:
     ambushes: int = 0
     expired: int = 0
     deleted: int = 0
+    switched: int = 0
 
 
 def soak(plan: Plan, parse: ParseFile, people: PeopleFencer | None = None) -> Outcome:
@@ -200,7 +205,12 @@ class _Run:
         self._plan = plan
         self._world = world
         self._site = SiteCeph(world) if plan.fencing else None
-        self._cluster = SimCluster(world, names, parse, site=self._site, fencers=_fencers(self._site, people))
+        self._people = people
+        self._switches = Switches(world, lambda node: self._cluster.host_of(node))
+        osds = self._switches.osds if plan.agents else lambda ports: None
+        self._cluster: SimCluster = SimCluster(
+            world, names, parse, site=self._site, fencers=self._fencers, osds=osds
+        )
         self._invariants = Invariants(self._cluster, rest=True)
         self._users = Users(
             self._cluster,
@@ -226,7 +236,8 @@ class _Run:
             host.install_devices(["gpu"] * (1 if plan.nodes > 2 else 2))
         self._cluster.nvram_template = "/usr/share/OVMF/OVMF_VARS.fd" if plan.gear else ""
         self._cluster.found()
-        self._cluster.save(world.names[0], CLUSTER, cluster_text(self._pool))
+        more = "fencing: {markOsdsDown: true}" if plan.agents else ""
+        self._cluster.save(world.names[0], CLUSTER, cluster_text(self._pool, more=more))
         world.power_on()
         faults = RandomFaults(
             seed=plan.seed, density=plan.density, seconds=plan.seconds, stutter=plan.stutter
@@ -269,8 +280,11 @@ class _Run:
             Monitors(self._site, plan.seed).begin(agenda)
             if plan.strangers:
                 Strangers(self._site, plan.seed).begin(agenda, plan.pace)
+        electricians = Electricians(self._cluster, agenda, plan.seed)
         if plan.watchdogs:
-            Electricians(self._cluster, agenda, plan.seed).begin(plan.pace)
+            electricians.fit_watchdogs()
+        if plan.watchdogs or plan.agents:
+            electricians.begin(plan.pace)
         if plan.joins:
             Outfitters(self._cluster, agenda, plan.seed).begin(plan.pace)
         ambushes = Ambushes(self._cluster, agenda, plan.seed)
@@ -294,9 +308,18 @@ class _Run:
             restored=self._site.restored if self._site is not None else 0,
             cloned=self._site.cloned if self._site is not None else 0,
             ambushes=ambushes.sprung,
+            switched=sum("a fence agent switches" in line.text for line in world.log.lines),
             deleted=sum("no member any more" in line.text for line in world.log.lines),
             expired=sum("ProofFound" in line.text and "by watchdog" in line.text for line in world.log.lines),
         )
+
+    def _fencers(self, ports: NodePorts) -> Iterator[Fencer]:
+        if self._site is not None:
+            yield SiteFencer(self._site, ports.name)
+        if self._plan.agents:
+            yield self._switches.agent(ports)
+        if self._people is not None:
+            yield self._people(ports)
 
     def _afterwards(self) -> float:
         """See that all gets well, and still works. Returns how long the first took."""
@@ -346,8 +369,9 @@ class _Run:
     def _trouble(self) -> str:
         """Why the cluster is not well, or nothing."""
         cluster, epoch = self._cluster, _epoch(self._cluster)
-        if work := self._technicians.at_work or self._caretakers.at_work or self._operators.at_work:
-            return work
+        for people in (self._technicians, self._caretakers, self._operators, self._storekeepers):
+            if work := people.at_work:
+                return work
         if acting(cluster) != {epoch.holder: epoch.epoch}:
             return f"masters are {acting(cluster) or 'none'}, the epoch is {epoch.epoch} of {epoch.holder}"
         for name in sorted(cluster.hosts):
@@ -407,14 +431,6 @@ class _Run:
                 first = loops.membership.sights()[0]
                 waits.append(settle_seconds(first.falls, loops.ports.timers))
         return max(waits)
-
-
-def _fencers(
-    site: SiteCeph | None, people: PeopleFencer | None
-) -> Callable[[NodePorts], Sequence[Fencer]] | None:
-    if site is None or people is None:
-        return None
-    return lambda ports: (SiteFencer(site, ports.name), people(ports))
 
 
 def _epoch(cluster: SimCluster) -> Epoch:

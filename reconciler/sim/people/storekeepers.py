@@ -47,6 +47,11 @@ class Storekeepers:
         agenda.now_and_then(self._random, 20 * pace, lambda: self._random.choice((self._take, self._begin))())
         self._cluster.world.schedule.call_later(LOOK, self._accept)
 
+    @property
+    def at_work(self) -> str:
+        """What they have begun, or nothing."""
+        return "an older store is being put back" if self._at_work else ""
+
     def _take(self) -> None:
         self._cluster.world.say("the store is backed up")
         self._taken = self._cluster.world.storage.cluster.backup()

@@ -14,7 +14,7 @@
 * With a Ceph: at most one client that nothing fences may write to an image (writer_audit.py), a fence of
   that Ceph excuses no copy that writes to anything else, and no host is let in while a guest is left on it.
 * A copy that a fence excuses does not go on running while its daemon can pause it (zombie_audit.py).
-* No watchdog is taken to have reset a host that is up in that boot.
+* No watchdog or fence agent is taken to have ended a boot of a host that goes on.
 * In a random run, no guest is ended or moved for nothing.
 * No loop fails or logs an error, also not for one round or one VM, and none repeats itself without a pause.
 """
@@ -255,10 +255,10 @@ class Invariants:
             self._broken.append(f"{holder} acted with epoch {epoch.epoch}, which {epoch.holder} took")
 
     def _follow_fence(self, record: FenceRecord) -> None:
-        over = {proof.boot_id for proof in record.watchdog}
+        over = {proof.boot_id for proof in record.watchdog} | {proof.boot_id for proof in record.powered_off}
         for node in self._cluster.world.nodes:
             if node.on and node.boot_id in over:
-                self._broken.append(f"{node.name} is up, and its watchdog is taken to have reset it")
+                self._broken.append(f"{node.name} is up, and taken to be reset or switched off")
 
     def _follow_tpm(self, key: str, now: dict[str, str], txn: Txn) -> None:
         claims = (load(Claim, put.value) for put in txn.puts if put.key.startswith(keys.CLAIMS))

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from random import Random
@@ -95,7 +95,7 @@ class SimCluster:
         parse: ParseFile,
         *,
         timers: Timers | None = None,
-        fencers: Callable[[NodePorts], Sequence[Fencer]] | None = None,
+        fencers: Callable[[NodePorts], Iterable[Fencer]] | None = None,
         let_in: Callable[[str], None] = lambda address: None,
         osds: Callable[[NodePorts], Osds | None] = lambda ports: None,
         site: SiteCeph | None = None,

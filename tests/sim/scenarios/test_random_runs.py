@@ -118,6 +118,11 @@ def test_watchdogs_reset_hosts_before_the_others_count_on_it() -> None:
     assert soak(plan, parse).expired > 0
 
 
+def test_fence_agents_switch_hosts_off_and_no_vm_on_files_runs_twice() -> None:
+    plan = Plan(seed=2, seconds=120.0, density=0.1, pace=3.0, fencing=True, agents=True)
+    assert soak(plan, parse).switched > 0
+
+
 def test_a_host_joins_and_nodes_are_deleted_and_come_back() -> None:
     plan = Plan(seed=10681002, seconds=200.0, density=0.03, fencing=True, joins=True)
     assert soak(plan, parse).deleted > 0

@@ -1,4 +1,4 @@
-"""People who give hosts hardware watchdogs, and pull cables for so long that the others count on one."""
+"""People who fit hardware watchdogs, and pull cables for so long that the others need a host to be off."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ class Electricians:
         self._cluster = cluster
         self._agenda = agenda
         self._random = Random(f"{seed}/outages")
-        for host in cluster.hosts.values():
+
+    def fit_watchdogs(self) -> None:
+        """Before the daemons start."""
+        for host in self._cluster.hosts.values():
             host.watchdog = self._random.choice(PERIODS)
 
     def begin(self, pace: float) -> None:
@@ -39,7 +42,7 @@ class Electricians:
     def _happen(self) -> None:
         random, world = self._random, self._cluster.world
         host = random.choice(running(self._cluster, random.choice(VMS)) or sorted(self._cluster.hosts))
-        period = self._cluster.hosts[host].watchdog
+        period = self._cluster.hosts[host].watchdog or 5.0
         lasts = random.triangular(1.0, 7.0, 7.0) * period
         lines = [(0.0, f"isolate {host}"), (0.0, f"store-cut {host}")]
         lines += [(lasts, f"heal-network {host}"), (lasts, f"store-heal {host}")]
@@ -47,6 +50,6 @@ class Electricians:
         ended = [(0.0, f"{random.choice(('kill', 'stop'))} {host}"), (lasts, f"start {host}")]
         fault = random.choice((ended, of_one_host(random, host, lasts)))
         lines += [(at + after, line) for after, line in fault]
-        for after, line in lines if period else ():
+        for after, line in lines:
             if world.now + after + period / 2 < self._agenda.ends:
                 world.schedule.call_later(after + period / 2, world.faults.do, line)
