@@ -384,6 +384,8 @@ class Ancestry:
             elif backup[path] != before:
                 if self._had(path, backup[path]):
                     self._old.add((path, backup[path]))
+                else:  # it may have left the history since it was put back last
+                    self._old.discard((path, backup[path]))
                 self._parents.setdefault((path, backup[path]), set()).add(before)
 
     def begin_anew(self, texts: Mapping[str, bytes]) -> None:

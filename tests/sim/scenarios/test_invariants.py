@@ -79,6 +79,17 @@ def test_the_old_copy_of_a_backup_must_not_win_unless_git_saves_that_text_anew(
     assert audit.broken == ([] if by_git else ["web.yaml: '# second' was replaced by the old copy '# first'"])
 
 
+def test_an_old_copy_that_has_left_the_history_is_an_edit_when_it_is_put_back_again(cluster, audit):
+    kept = pack(Replaced(digest=digest(FIRST), size=len(FIRST), node="r1", time=""), FIRST)
+    store = cluster.world.storage.cluster
+    store.apply(Txn(id="kept", puts=(Put(key=keys.text(PATH, 1), value=kept),)))
+    audit.put_back("r1", {PATH: FIRST}, {PATH: SECOND})
+    store.apply(Txn(id="fifty more", deletes=(keys.text(PATH, 1),)))
+    audit.put_back("r1", {PATH: FIRST}, {PATH: SECOND})
+    audit.stored(PATH, FIRST)
+    assert audit.broken == []
+
+
 def test_the_end_of_a_rebase_has_seen_the_text_that_it_writes_over(audit) -> None:
     audit.follows({PATH: FIRST}, {PATH: SECOND})
     audit.stored(PATH, FIRST)
