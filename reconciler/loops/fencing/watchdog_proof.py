@@ -69,7 +69,7 @@ class WatchdogFencer:
         assert facts is not None
         # A lease that stood still before the device was armed has reset nothing.
         unfed = min(facts.lease_age, facts.looked - self._armed[order.node][1])
-        left = reset_within(facts.period) - unfed
+        left = reset_within(facts.identity, facts.period) - unfed
         if left > 0:
             raise FenceNotYet(f"the watchdog of {order.node} has reset it for sure in {left:.0f} s", left)
         return WatchdogExpired(device=facts.identity, seconds=unfed)

@@ -8,7 +8,7 @@ from reconciler.sim.world import World
 class SimWatchdog:
     """Armed from its making on, by the daemon that runs. A host that it resets boots at once."""
 
-    identity = "iTCO_wdt"
+    identity = "i6300ESB timer"
 
     def __init__(self, world: World, host: str, period: float) -> None:
         self.period = period

@@ -16,9 +16,7 @@ from reconciler.testing.fencer_contract import CountingGuard
 from tests.loops.people import ROOT, People, vm, with_watchdogs
 
 ORDER = FenceOrder(id="id", node="r3", incident="r3-5", boot_id="boot-1")
-FACTS = WatchdogFacts(
-    identity="iTCO_wdt", period=10.0, session=5, boot_id="boot-1", lease_age=40.0, looked=40.0
-)
+FACTS = WatchdogFacts(identity="IPMI", period=10.0, session=5, boot_id="boot-1", lease_age=40.0, looked=40.0)
 FILE = "/files/db.root.raw"
 
 
@@ -28,7 +26,7 @@ async def proof_of(facts):
 
 
 async def test_others_wait_three_periods_and_a_half_and_a_margin():
-    assert await proof_of(FACTS) == WatchdogExpired(device="iTCO_wdt", seconds=40.0)
+    assert await proof_of(FACTS) == WatchdogExpired(device="IPMI", seconds=40.0)
 
 
 @pytest.mark.parametrize(
@@ -39,6 +37,7 @@ async def test_others_wait_three_periods_and_a_half_and_a_margin():
         (replace(FACTS, identity=""), "which is no proof"),
         (replace(FACTS, boot_id="boot-0"), "in another boot"),
         (replace(FACTS, lease_age=39.0), "for sure in 1 s"),
+        pytest.param(replace(FACTS, identity="iTCO_wdt"), "for sure in 30 s", id="it counts twice"),
     ],
 )
 async def test_a_watchdog_that_cannot_be_counted_on_is_no_proof(facts, why):
