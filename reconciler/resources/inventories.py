@@ -79,7 +79,8 @@ class Learning:
     `done`: when a majority had answered; nothing is started or ended before. `unheard`: who had not by then,
     deleted nodes of earlier rounds too; `vms`: what there was then, or before by the nodes' memory, if a
     person had accepted the store; emptied when all have answered in time. `said_off`: hosts that the accepted
-    store had as off, by a proof or a person's word, and that nobody has confirmed since.
+    store had as off, by a proof or a person's word, and that nobody has confirmed since. `clusters`: ids of
+    lost stores, as the nodes remember them: a guest with such a mark may be on a host that never knew one.
     """
 
     since: int = 0
@@ -89,3 +90,4 @@ class Learning:
     unheard: tuple[str, ...] = ()
     vms: tuple[str, ...] = ()
     said_off: tuple[str, ...] = ()
+    clusters: tuple[str, ...] = ()

@@ -173,6 +173,7 @@ class Inventories:
                 unheard=tuple(sorted({*asked, *joined})),
                 vms=known_vms(context.views, *context.past.vms),
                 said_off=said_off(context.views),
+                clusters=tuple(sorted({*context.earlier_clusters(), *context.past.clusters})),
             )
         elif context.past.known and not context.views.exists(LEARNT):
             learning = Learning(why="it was in use before", by=context.node, done=now)
@@ -228,7 +229,7 @@ class Inventories:
         for _, controller in sorted(context.controllers.items()):
             for domain in await controller.lifecycle.inventory(timeout=context.deadlines.observe):
                 never_ran = domain.pause_reason is PauseReason.STARTING
-                if never_ran or not context.past.owns(domain, context.node, context.cluster_uid):
+                if never_ran or not context.owns(domain):
                     continue
                 claim, same = context.views.claim(domain.name), known.get((domain.name, domain.uid))
                 if claim is None or not self._claimed_here(claim) or claim.uid != domain.uid:

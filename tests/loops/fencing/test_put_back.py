@@ -11,9 +11,12 @@ from reconciler.resources.fencing import FenceRecord
 from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import load
+from reconciler.resources.status import Phase
+from reconciler.sim.people import by_hand
 from reconciler.sim.people.hosts.technicians import confirm_down
 from reconciler.sim.scenarios.verbs import ask_to_forget
 from reconciler.sim.site.cluster import SimCluster
+from reconciler.sim.store import MemoryCluster
 from reconciler.sim.world import World
 from reconciler.testing.confirming import manual_fencer
 from tests.loops.people import ROOT, People, vm, with_watchdogs
@@ -147,3 +150,25 @@ def test_a_watchdog_that_an_older_store_has_as_armed_proves_nothing_until_its_ho
         world.run_for(30.0)
         world.node(people.home("db")).power_off()
         people.runs("db", FILE)
+
+
+def test_a_guest_is_taken_over_on_a_host_that_has_missed_the_cluster_whose_mark_it_has(people):
+    """The store is lost twice while r3's vcld is off, and in between somebody migrates the guest to it."""
+
+    def lose_the_store(but):
+        for node in people.world.nodes:
+            node.kill()
+        people.world.run_for(3.0)
+        people.world.storage.put_back(MemoryCluster().backup())
+        people.cluster.found()
+        people.put_back(people.world.storage.cluster.backup(), but)
+
+    people.save("db", vm("db", ROOT, nodeSelector="{node: r1}"))
+    people.runs("db", FILE)
+    people.save("db", vm("db", ROOT))
+    lose_the_store(but="r3")
+    by_hand.migrate(people.cluster, "db", "r3")
+    people.world.run_for(5.0)
+    lose_the_store(but="")
+    assert (people.disks("db"), people.home("db")) == ((FILE,), "r3")
+    assert people.status("db").phase is Phase.RUNNING
