@@ -37,6 +37,7 @@ from reconciler.resources.migrations import MigrationSide
 from reconciler.resources.records import Binding, Claim, DiskClaim, Session
 
 WHOSE = "another machine waits to take the name, and its power may be what the agent switches"
+RENAMED = "its host has booted since and is node {}, which the agent would switch off"
 DISARMED = "{} is not heard since the store was put back, and may have no armed watchdog"
 
 
@@ -111,7 +112,7 @@ class FactReader:
         return _with(
             bare,
             verdict=self._verdict(sight, bare, sights, next(iter(names), "")),
-            fencers=self._fencers(order, sight),
+            fencers=self._fencers(order, sight, self._renamed(bare, order, sights)),
         )
 
     def record(self, node: str) -> FenceRecord | None:
@@ -261,7 +262,17 @@ class FactReader:
             cause=record.cause if record is not None else None,
         )
 
-    def _fencers(self, order: FenceOrder | None, sight: Sight | None) -> tuple[FencerInfo, ...]:
+    def _renamed(self, facts: FenceFacts, order: FenceOrder | None, sights: Sequence[Sight]) -> str:
+        """The member that is heard on the fenced machine, in another boot. Hosts that were cloned have one
+        machine id, so it has to have the address as well."""
+        there = {facts.others.get(address) for address in order.addresses} if order is not None else set()
+        for sight in sights:
+            beat = sight.heartbeat if sight.name in there and heard(sight, self._given.timers) else None
+            if beat is not None and _speaker(beat).follows(facts.host):
+                return sight.name
+        return ""
+
+    def _fencers(self, order: FenceOrder | None, sight: Sight | None, renamed: str) -> tuple[FencerInfo, ...]:
         """In the order of the policy's methods. Those of Ceph that the policy does not name any more still
         lift what they once entered. With another machine of the name there, nobody knows whose power an agent
         would switch off."""
@@ -271,6 +282,8 @@ class FactReader:
         chosen = [f for method in methods for f in known if f.method is method]
         retired = [f for f in known if f.fsid and f.method not in methods]
         void = {FenceMethod.AGENT: WHOSE} if successor else {}
+        if renamed:
+            void[FenceMethod.AGENT] = RENAMED.format(renamed)
         if order is not None and known_from_before(self._given.views, order.node):
             void[FenceMethod.WATCHDOG] = DISARMED.format(order.node)
         infos = [self._info(f, void.get(f.method) or (f.unready(order) if order else "")) for f in chosen]
