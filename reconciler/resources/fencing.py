@@ -178,6 +178,11 @@ class FenceRecord:
     silence: Silence | None = None
 
     @property
+    def keeps_address(self) -> bool:
+        """Whether only a person's word lets another machine at the host's address reach the storage."""
+        return not self.confirmed and any(not proof.lifted for proof in self.blocklisted)
+
+    @property
     def host_proofs(self) -> tuple[HostProof, ...]:
         """Every proof that the whole host is down."""
         return (*self.powered_off, *self.watchdog, *self.confirmed)

@@ -228,7 +228,7 @@ def _under_way(name: str, status: dict[str, Any], incident: str) -> dict[str, An
             f"the fencing under way is {fencing['incident']}, not {incident}: nothing was confirmed",
             cure=f"look again at 'vcl describe node {name}'",
         )
-    if fencing.get("phase") == "Fenced" and not fencing.get("mayBeOn"):
+    if fencing.get("phase") == "Fenced" and not (fencing.get("mayBeOn") or fencing.get("keepsAddress")):
         raise ConflictError(
             f"node '{name}' is fenced already ({fencing['incident']}): nothing is left to take from it"
         )

@@ -66,7 +66,7 @@ def refusal(
         return _without_fencing(word, session, witness, timers)
     node = word.node
     taken = bool(record.released) and not witness.may_be_back
-    if taken and record.host_proofs:
+    if taken and record.host_proofs and not record.keeps_address:
         return (f"node '{node}' is fenced already ({record.incident}): nothing is left to take from it", "")
     if not record.boot_id:
         return (

@@ -58,6 +58,7 @@ def fencing_status(reader: Reader, node: str) -> dict[str, Any]:
         "missing": list(record.missing),
         **({"waitsFor": _waits_for(aside, record)} if fenced else {}),
         **({"mayBeOn": True} if fenced and not off else {}),
+        **({"keepsAddress": True} if fenced and off and record.keeps_address else {}),
     }
 
 

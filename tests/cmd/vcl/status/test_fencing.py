@@ -21,7 +21,7 @@ from reconciler.planning.status.merge import merged_object
 from reconciler.planning.telling.describing import describe
 from reconciler.planning.telling.facts import Facts
 from reconciler.resources import keys
-from reconciler.resources.fencing import FenceCause, FenceRecord, PoweredOff, Silence, StepName
+from reconciler.resources.fencing import Blocklisted, FenceCause, FenceRecord, PoweredOff, Silence, StepName
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import dump
 from reconciler.resources.transactions import KeyValue
@@ -184,6 +184,13 @@ def test_a_node_that_only_the_storage_has_cut_off_may_be_said_to_be_off(vcl: Any
     off = replace(fenced, powered_off=(PoweredOff(agent="ipmi"),))
     api.add(merged({keys.fence("r3"): off, keys.member("r3"): {"address": "r3"}}, Kind.NODE, "r3"))
     assert "is fenced already" in vcl("node", "confirm-down", "r3", "--yes", "--incident", "r3-12").err
+
+
+def test_so_may_one_that_is_proven_off_while_its_address_is_on_the_blocklist(vcl, api):
+    proofs = {"powered_off": (PoweredOff(agent="ipmi"),), "blocklisted": (Blocklisted(fsid="f", entries=()),)}
+    off = replace(finished(record(), stamp(5.0)), **proofs)
+    api.add(merged({keys.fence("r3"): off, keys.member("r3"): {"address": "r3"}}, Kind.NODE, "r3"))
+    assert vcl("node", "confirm-down", "r3", "--yes", "--incident", "r3-12").code == 0
 
 
 def test_without_a_terminal_nobody_is_asked(vcl: Any, api: Any) -> None:
