@@ -36,11 +36,23 @@ async def test_others_wait_three_periods_and_a_half_and_a_margin():
         (replace(FACTS, identity="Software Watchdog"), "which is no proof"),
         (replace(FACTS, identity=""), "which is no proof"),
         (replace(FACTS, boot_id="boot-0"), "in another boot"),
+    ],
+)
+async def test_a_watchdog_that_cannot_be_counted_on_is_no_proof(facts, why):
+    assert why in WatchdogFencer(lambda node: facts, VirtualClock()).unready(ORDER)
+    with pytest.raises(FenceFailed, match=why):
+        await proof_of(facts)
+
+
+@pytest.mark.parametrize(
+    ("facts", "why"),
+    [
+        (replace(FACTS, lease_age=39.9), "for sure in 0 s"),
         (replace(FACTS, lease_age=39.0), "for sure in 1 s"),
         pytest.param(replace(FACTS, identity="iTCO_wdt"), "for sure in 30 s", id="it counts twice"),
     ],
 )
-async def test_a_watchdog_that_cannot_be_counted_on_is_no_proof(facts, why):
+async def test_nor_is_one_whose_wait_is_not_over(facts, why):
     with pytest.raises(FenceFailed, match=why):
         await proof_of(facts)
 
