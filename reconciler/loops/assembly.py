@@ -173,12 +173,12 @@ def assemble(
     def frozen() -> str:
         return doubt() or schema.problem
 
-    power = _power(ports, begun, views, writer, events)
+    bare = _node_context(ports, begun, views, writer, events, frozen)
+    power = _power(ports, bare)
     membership = Membership(_membership_context(ports, begun, views, power))
     power.attach(membership)
     writer.committed = membership.wake
     hold = Hold()
-    bare = _node_context(ports, begun, views, writer, events, frozen)
     manifests = _manifests(ports, views, writer, events, frozen)
     own_pools = OwnPools(bare)
     inventories = Inventories(bare, manifests.taken, own_pools)
@@ -359,19 +359,18 @@ def _rejoin(
     )
 
 
-def _power(ports: NodePorts, begun: Begun, views: Views, writer: Writer, events: EventRecorder) -> NodePower:
+def _power(ports: NodePorts, context: NodeContext) -> NodePower:
     return NodePower(
         NodePowerContext(
-            node=ports.entry.host.node,
-            cluster_uid=begun.cluster.uid,
-            former=ports.past.clusters,
+            node=context.node,
+            owns=context.owns,
             clock=ports.clock,
             ids=ports.ids,
             keeper=ports.keeper,
             controllers=ports.controllers,
-            views=views,
-            writer=writer,
-            event=events.record,
+            views=context.views,
+            writer=context.writer,
+            event=context.event,
             timers=ports.timers,
             switch=ports.switch,
             flags=ports.flags,

@@ -38,7 +38,7 @@ class Remembering:
     ) -> None:
         self._node = node
         self._frozen, self._seen = trust.frozen, trust.seen
-        self._last = replace(last, former=trust.past.clusters)
+        self._last, self._past = last, trust.past
         self._forgot = trust.past.forgot
         self._keep_seen = keep_seen
         self._keep_run = keep_run
@@ -62,10 +62,9 @@ class Remembering:
         node, begun = self._node, self._node.begun
         if self._frozen or node.inventories.opening:
             return False
-        members = node.membership.members()
-        self._keep_run(
-            replace(self._last, cluster_uid=begun.cluster.uid, session=begun.session, members=members)
-        )
+        last = replace(self._last, cluster_uid=begun.cluster.uid, session=begun.session)
+        former = self._past.knowing(node.views.earlier_clusters()).clusters
+        self._keep_run(replace(last, members=node.membership.members(), former=former))
         return True
 
     def _is_behind(self) -> bool:

@@ -68,8 +68,7 @@ class PowerAlone:
         self.down = PowerDown(
             PowerDownContext(
                 node=self._node,
-                cluster_uid=uid,
-                former=last.former if last is not None else (),
+                owns=lambda domain: last is not None and last.owns(domain),
                 clock=CLOCK,
                 keeper=keeper,
                 controllers=self._controllers,

@@ -173,7 +173,7 @@ class Inventories:
                 unheard=tuple(sorted({*asked, *joined})),
                 vms=known_vms(context.views, *context.past.vms),
                 said_off=said_off(context.views),
-                clusters=tuple(sorted({*context.earlier_clusters(), *context.past.clusters})),
+                clusters=context.past.knowing(context.views.earlier_clusters()).clusters,
             )
         elif context.past.known and not context.views.exists(LEARNT):
             learning = Learning(why="it was in use before", by=context.node, done=now)

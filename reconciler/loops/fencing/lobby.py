@@ -72,7 +72,7 @@ class Lobby:
         context, found, staying = self._context, False, []
         for controller in context.controllers.values():
             for domain in await controller.lifecycle.inventory(timeout=WITHIN):
-                if domain.uid and domain.cluster_uid in (context.last.cluster_uid, *context.last.former):
+                if context.last.owns(domain):
                     found = True
                     if not await self._is_ended(controller.lifecycle, domain):
                         staying.append(domain.name)

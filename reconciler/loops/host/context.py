@@ -24,7 +24,6 @@ from reconciler.resources.changes import LiveChange
 from reconciler.resources.domains import Definition, GuestInfo, Observed
 from reconciler.resources.failures import Failures
 from reconciler.resources.images import Holder
-from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
 from reconciler.resources.records import Claim, EventType
 from reconciler.resources.status import DiskStatus, VmNodeStatus
@@ -103,12 +102,7 @@ class NodeContext:
 
     def owns(self, domain: Observed) -> bool:
         """Whether vcl made the domain for this cluster, or one that a node belonged to before."""
-        own = self.past.owns(domain, self.node, self.cluster_uid)
-        return own or (bool(domain.uid) and domain.cluster_uid in self.earlier_clusters())
-
-    def earlier_clusters(self) -> tuple[str, ...]:
-        """Those of all nodes that have accepted this store."""
-        return (self.views.record(LEARNT, Learning) or Learning()).clusters
+        return self.past.knowing(self.views.earlier_clusters()).owns(domain, self.node, self.cluster_uid)
 
     def host_of(
         self, name: str, vm: VirtualMachineSpec | None, inventory: Mapping[str, Mapping[str, Observed]]

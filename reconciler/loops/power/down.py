@@ -1,10 +1,10 @@
 """Ends this node's guests after an order to shut down, past the agent and the store, which may not answer.
 
-Decides nothing itself: planning/power/shutdown.py says whose turn it is. Invariants: only domains with this
-cluster's mark are touched; a guest is ended the hard way only after the deadline, and only with this node's
-mark (SAFETY rule 9); none is resumed but one that `vcl pause` has suspended and that is at home here, or one
-that the isolation has, whose disks no other host can reach; and the host goes off only when all guests of all
-hosts are seen to be gone, or time is up.
+Decides nothing itself: planning/power/shutdown.py says whose turn it is. Invariants: only this cluster's
+domains are touched, those with the mark of a lost store among them; a guest is ended the hard way only after
+the deadline, and only with this node's mark (SAFETY rule 9); none is resumed but one that `vcl pause` has
+suspended and that is at home here, or one that the isolation has, whose disks no other host can reach; and
+the host goes off only when all guests of all hosts are seen to be gone, or time is up.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class PowerDownContext:
     before the host goes off, in words. Without a `switch` the host stays on."""
 
     node: str
-    cluster_uid: str
+    owns: Callable[[Observed], bool]
     clock: Clock
     keeper: OrderKeeper
     controllers: Mapping[str, Controller]
@@ -65,8 +65,6 @@ class PowerDownContext:
     only_here: Callable[[str], bool] = lambda vm: False
     unfinished: Callable[[], str] = str
     switch: HostSwitch | None = None
-    former: tuple[str, ...] = ()
-    """The node's earlier clusters: a guest has the mark of a lost store until it is taken over."""
 
 
 class PowerDown:
@@ -178,7 +176,7 @@ class PowerDown:
         """This node's guests of this cluster, and whether that is all: every controller has said."""
         context = self._context
         found: list[tuple[ResourceController, Observed]] = []
-        whole, ours = True, {context.cluster_uid, *context.former}
+        whole = True
         for name, controller in sorted(context.controllers.items()):
             try:
                 async with asyncio.timeout(2 * CALL_SECONDS):
@@ -187,7 +185,7 @@ class PowerDown:
                 self._failed(f"controller {name}", error)
                 whole = False
                 continue
-            found += ((controller.lifecycle, each) for each in domains if each.cluster_uid in ours)
+            found += ((controller.lifecycle, each) for each in domains if context.owns(each))
         return found, whole
 
     def _standing(self, order: ShutdownOrder, machines: Machines) -> Standing:

@@ -30,6 +30,7 @@ from reconciler.ports.clock import Clock, Ids
 from reconciler.ports.controller import Controller
 from reconciler.ports.power import CephFlags, HostSwitch
 from reconciler.resources import keys
+from reconciler.resources.domains import Observed
 from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import NodeHealth
 from reconciler.resources.shutdowns import PowerWord
@@ -40,8 +41,7 @@ class NodePowerContext:
     """Without `flags` there is no Ceph to tell; without a `switch` the host stays on."""
 
     node: str
-    cluster_uid: str
-    former: tuple[str, ...] = ()
+    owns: Callable[[Observed], bool]
     clock: Clock
     ids: Ids
     keeper: OrderKeeper
@@ -77,8 +77,7 @@ class NodePower:
         self.down = PowerDown(
             PowerDownContext(
                 node=context.node,
-                cluster_uid=context.cluster_uid,
-                former=context.former,
+                owns=context.owns,
                 clock=context.clock,
                 keeper=context.keeper,
                 controllers=context.controllers,

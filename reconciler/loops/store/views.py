@@ -21,6 +21,7 @@ from reconciler.resources.codec import decode
 from reconciler.resources.errors import InvalidInput
 from reconciler.resources.failures import FailureRecord, Failures
 from reconciler.resources.infrastructure import ClusterSpec, ImageSpec, NodeSpec, Power, StoragePoolSpec
+from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
 from reconciler.resources.placementconstraint import PlacementConstraintSpec
 from reconciler.resources.places import DiskPlace
@@ -255,6 +256,10 @@ class Views:
     def cluster_spec(self) -> ClusterSpec:
         specs = self.specs(Kind.CLUSTER)
         return specs[min(specs)] if specs else ClusterSpec()
+
+    def earlier_clusters(self) -> tuple[str, ...]:
+        """Those of all nodes that have accepted this store."""
+        return (self.record(LEARNT, Learning) or Learning()).clusters
 
     def power_on(self) -> bool:
         """Whether VMs may run: the Cluster's `power`, and no `cluster shutdown` in force."""

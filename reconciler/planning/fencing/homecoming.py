@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from reconciler.planning.membership.machines import Machine
 from reconciler.planning.membership.store_memory import Seen
+from reconciler.resources.domains import Observed
 from reconciler.resources.membership import Member
 
 
@@ -28,6 +29,10 @@ class LastRun:
     members: Mapping[str, Member] = field(default_factory=dict)
     node: str = ""
     former: tuple[str, ...] = ()
+
+    def owns(self, domain: Observed) -> bool:
+        """Whether vcl made the domain for one of these clusters."""
+        return bool(domain.uid) and domain.cluster_uid in (self.cluster_uid, *self.former)
 
 
 def kept_out_by(node: str, guests: Iterable[str]) -> str:

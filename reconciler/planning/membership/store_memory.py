@@ -8,7 +8,7 @@ by nodes that have noticed. So the transaction that made the last revision seen 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.resources.domains import Observed
@@ -59,6 +59,10 @@ class StorePast:
     known: bool = False
     vms: tuple[str, ...] = ()
     members: Mapping[str, Member] = field(default_factory=dict)
+
+    def knowing(self, clusters: Iterable[str]) -> StorePast:
+        """With the earlier clusters of other nodes: people move guests to hosts that have missed one."""
+        return replace(self, clusters=tuple(sorted({*self.clusters, *clusters})))
 
     def owns(self, domain: Observed, node: str, cluster_uid: str) -> bool:
         """Whether vcl made the domain for this node's cluster, or for one that the node belonged to."""

@@ -96,8 +96,7 @@ class WaitingRoom:
         return PowerDown(
             PowerDownContext(
                 node=self.node,
-                cluster_uid=self.last.cluster_uid,
-                former=self.last.former,
+                owns=self.last.owns,
                 clock=self.ports.clock,
                 keeper=self.keeper,
                 controllers={self.controller.name: self.controller},

@@ -4,6 +4,7 @@ from functools import partial
 
 import pytest
 
+from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.planning.status.merge import merged_object
 from reconciler.resources import keys
 from reconciler.resources.errors import ConflictError
@@ -152,23 +153,58 @@ def test_a_watchdog_that_an_older_store_has_as_armed_proves_nothing_until_its_ho
         people.runs("db", FILE)
 
 
-def test_a_guest_is_taken_over_on_a_host_that_has_missed_the_cluster_whose_mark_it_has(people):
-    """The store is lost twice while r3's vcld is off, and in between somebody migrates the guest to it."""
+def lose_the_store(people, but=""):
+    for node in people.world.nodes:
+        node.kill()
+    people.world.run_for(3.0)
+    people.world.storage.put_back(MemoryCluster().backup())
+    people.cluster.found()
+    people.put_back(people.world.storage.cluster.backup(), but)
 
-    def lose_the_store(but):
-        for node in people.world.nodes:
-            node.kill()
-        people.world.run_for(3.0)
-        people.world.storage.put_back(MemoryCluster().backup())
-        people.cluster.found()
-        people.put_back(people.world.storage.cluster.backup(), but)
 
+def r3_misses_a_cluster_and_gets_db(people):
+    """The store is lost while r3's vcld is off, and then somebody migrates the guest to it."""
     people.save("db", vm("db", ROOT, nodeSelector="{node: r1}"))
     people.runs("db", FILE)
     people.save("db", vm("db", ROOT))
-    lose_the_store(but="r3")
+    lose_the_store(people, but="r3")
     by_hand.migrate(people.cluster, "db", "r3")
     people.world.run_for(5.0)
-    lose_the_store(but="")
+
+
+def r3_runs_db_and_forgets_its_cluster(people):
+    people.save("db", vm("db", ROOT, nodeSelector="{node: r3}"))
+    people.runs("db", FILE)
+    people.world.node("r3").kill()
+    people.cluster.hosts["r3"].seen = None
+
+
+def test_a_guest_is_taken_over_on_a_host_that_has_missed_the_cluster_whose_mark_it_has(people):
+    r3_misses_a_cluster_and_gets_db(people)
+    lose_the_store(people)
     assert (people.disks("db"), people.home("db")) == ((FILE,), "r3")
     assert people.status("db").phase is Phase.RUNNING
+
+
+@pytest.mark.parametrize(
+    ("before", "store"),
+    [
+        (r3_misses_a_cluster_and_gets_db, "answers"),
+        (r3_misses_a_cluster_and_gets_db, "is away"),
+        (r3_runs_db_and_forgets_its_cluster, "answers"),
+    ],
+)
+def test_a_shutdown_reaches_a_guest_of_such_a_cluster_that_is_not_taken_over(people, before, store):
+    before(people)
+    for host in people.cluster.hosts.values():
+        del host.directory.files["db.yaml"]
+    lose_the_store(people)
+    assert (people.disks("db"), people.stored(keys.claim("db"))) == ((FILE,), None)
+    if store == "is away":
+        people.world.node("r3").kill()
+        people.world.storage.cut("r3")
+        people.world.node("r3").start()
+        people.world.run_for(10.0)
+    requests = people.cluster.loops("r1").power.requests
+    people.world.call("r1", lambda _: requests.shut_down(ShutdownRequest()))
+    people.runs("db")

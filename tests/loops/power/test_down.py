@@ -30,7 +30,7 @@ class Host:
         self.down = PowerDown(
             PowerDownContext(
                 node="r1",
-                cluster_uid="c1",
+                owns=lambda domain: domain.cluster_uid == "c1",
                 clock=self.clock,
                 keeper=self.keeper,
                 controllers=self.controllers,
