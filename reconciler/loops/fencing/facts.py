@@ -14,7 +14,7 @@ from reconciler.planning.fencing.proofs import vouched
 from reconciler.planning.fencing.steps import FenceFacts, FencerInfo, order_of
 from reconciler.planning.guests.known_nodes import known_from_before
 from reconciler.planning.membership.liveness import Sight, heard, renews, stands_still
-from reconciler.planning.membership.machines import Machine, accused, called, claimant, machine_of
+from reconciler.planning.membership.machines import Machine, accused, booted_as, called, claimant, machine_of
 from reconciler.planning.migration.steps import hosts_of, share_of
 from reconciler.planning.timers import Timers
 from reconciler.ports.fencer import Fencer
@@ -109,10 +109,11 @@ class FactReader:
             dated=self._is_dated(node),
         )
         order = order_of(bare, record) if record is not None else None
-        return _with(
+        there = {name for at, name in bare.others.items() if order is not None and at in order.addresses}
+        return replace(
             bare,
             verdict=self._verdict(sight, bare, sights, next(iter(names), "")),
-            fencers=self._fencers(order, sight, self._renamed(bare, order, sights)),
+            fencers=self._fencers(order, sight, booted_as(host, there, sights, timers)),
         )
 
     def record(self, node: str) -> FenceRecord | None:
@@ -262,16 +263,6 @@ class FactReader:
             cause=record.cause if record is not None else None,
         )
 
-    def _renamed(self, facts: FenceFacts, order: FenceOrder | None, sights: Sequence[Sight]) -> str:
-        """The member that is heard on the fenced machine, in another boot. Hosts that were cloned have one
-        machine id, so it has to have the address as well."""
-        there = {facts.others.get(address) for address in order.addresses} if order is not None else set()
-        for sight in sights:
-            beat = sight.heartbeat if sight.name in there and heard(sight, self._given.timers) else None
-            if beat is not None and _speaker(beat).follows(facts.host):
-                return sight.name
-        return ""
-
     def _fencers(self, order: FenceOrder | None, sight: Sight | None, renamed: str) -> tuple[FencerInfo, ...]:
         """In the order of the policy's methods. Those of Ceph that the policy does not name any more still
         lift what they once entered. With another machine of the name there, nobody knows whose power an agent
@@ -297,7 +288,3 @@ class FactReader:
 
 def _speaker(said: Heartbeat | NodeLease) -> Machine:
     return Machine(boot_id=said.boot_id, machine_id=said.machine_id)
-
-
-def _with(facts: FenceFacts, *, verdict: Verdict | None, fencers: tuple[FencerInfo, ...]) -> FenceFacts:
-    return replace(facts, verdict=verdict, fencers=fencers)

@@ -7,7 +7,7 @@ that one is proven down; and a host whose VMs are claimed under its former name 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
@@ -159,6 +159,16 @@ def called(machine: Machine, node: str, sights: Sequence[Sight], timers: Timers)
         if waits is not None and waits.boot_id == machine.boot_id:
             found.add(waits.node)
     return tuple(sorted(found - {node})) if machine.boot_id else ()
+
+
+def booted_as(machine: Machine, there: Collection[str], sights: Sequence[Sight], timers: Timers) -> str:
+    """The member that is heard on that machine, in another boot. Hosts that were cloned have one machine id,
+    so it has to be one of those that have its address, `there`."""
+    for sight in sights:
+        beat = sight.heartbeat if sight.name in there and heard(sight, timers) else None
+        if beat is not None and Machine(boot_id=beat.boot_id, machine_id=beat.machine_id).follows(machine):
+            return sight.name
+    return ""
 
 
 def _owners(node: str, register: Register) -> Iterator[tuple[str, Machine]]:
