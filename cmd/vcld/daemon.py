@@ -22,7 +22,6 @@ from reconciler.adapters.logs.handler import ClusterLogHandler
 from reconciler.adapters.manifests.directory import LocalManifestDirectory
 from reconciler.adapters.store.seen import SeenFile
 from reconciler.loops.assembly import Node, assemble
-from reconciler.loops.fencing.watchdog_proof import WatchdogFacts, facts_of
 from reconciler.loops.guests.intents import Intents
 from reconciler.loops.host.supervisor import Supervisor
 from reconciler.loops.logs.cluster_log import ClusterLog
@@ -238,13 +237,13 @@ class Daemon:
         writer = Writer(outside.store, cache, IDS)
         probe = HealthProbe(self._config.state_path)
         directory = LocalManifestDirectory(self._config.manifests_path, node=entry(self._config).host.node)
-        fencers = Fencers(self._config, outside.store, self._pool_specs, self._watchdog_of, CLOCK)
+        fencers = Fencers(self._config, outside.store, self._pool_specs)
         shut_out = ShutOut(outside.addresses, fencers.listed, lambda: node.cache.healthy, self._anew.set)
         way = Way(
             health=lambda: self._health(probe),
             begin_anew=self._anew.set,
             shut_out=lambda: shut_out.known,
-            armed=lambda: self._watchdog.armed() if self._watchdog is not None else None,
+            watchdog=self._watchdog,
             keeper=self._keeper,
             past=entered.trust.past,
         )
@@ -272,8 +271,6 @@ class Daemon:
                 loops["fence agents"] = agent_watch(node, fencers).run
                 if fencers.clusters is not None:
                     loops |= {"fencers": fencers.clusters.run, "shut out": shut_out.run}
-            if self._watchdog is not None and not self._frozen:
-                loops["watchdog"] = partial(self._watchdog.run, lambda: node.membership.renewed_at)
             losses = Losses(node.views, CLOCK, partial(absence, node.ports, node.membership))
             services = self._services(node, logs, liveness, losses)
             troubles = Troubles(services.status, CLOCK)
@@ -316,23 +313,15 @@ class Daemon:
             await self._serve(node, services, ready)
         finally:
             signal.alarm(ENDING)
-            if self._watchdog is not None and not self._anew.is_set():
-                await self._watchdog.retire(node.clients.confirm)  # the copy of the store is still followed
-            await self._supervisor.stop()
-            if not self._anew.is_set():  # a session that is over has nothing to say
-                with contextlib.suppress(StoreError):
-                    await node.events.flush()
-                with contextlib.suppress(StoreError):
-                    await node.membership.say_goodbye()
+            if self._anew.is_set():  # a session that is over has nothing to say
+                await self._supervisor.stop()
+            else:
+                await node.leave(self._supervisor.stop)
             await remembering.save()
             if not node.inventories.opening:
                 self._accept_store = False  # a person has said so of this store, not of what may come next
             await directory.close()
             await self._close_all(node)
-
-    def _watchdog_of(self, name: str) -> WatchdogFacts | None:
-        node = self._node
-        return facts_of(node.views, node.membership, name) if node is not None else None
 
     def _pool_specs(self) -> Mapping[str, StoragePoolSpec]:
         return self._node.pools.specs() if self._node is not None else {}

@@ -11,7 +11,6 @@ from reconciler.adapters.fencing.watchdog import NoWatchdog, Watchdog
 from reconciler.loops.assembly import Node
 from reconciler.loops.fencing.agents import FenceAgentContext, FenceAgentWatch
 from reconciler.loops.fencing.watchdog import WatchdogKeeper
-from reconciler.loops.fencing.watchdog_proof import WatchdogFacts, WatchdogFencer
 from reconciler.ports.clock import Clock
 from reconciler.ports.fencer import Fencer
 from reconciler.ports.store import Store
@@ -27,23 +26,14 @@ if TYPE_CHECKING:
 
 
 class Fencers:
-    """All of them. `pools()`: every pool's spec as this node knows it now; `watchdogs`: see `facts_of`."""
+    """Those that reach outside. `pools()`: every pool's spec as this node knows it now."""
 
     def __init__(
-        self,
-        config: Config,
-        store: Store,
-        pools: Callable[[], Mapping[str, StoragePoolSpec]],
-        watchdogs: Callable[[str], WatchdogFacts | None],
-        clock: Clock,
+        self, config: Config, store: Store, pools: Callable[[], Mapping[str, StoragePoolSpec]]
     ) -> None:
         self._pools = pools
         self._config = config
-        self._hosts: tuple[Fencer, ...] = (
-            AgentFencer(),
-            WatchdogFencer(watchdogs, clock),
-            ManualFencer(lambda node: _confirm(store, node)),
-        )
+        self._hosts: tuple[Fencer, ...] = (AgentFencer(), ManualFencer(lambda node: _confirm(store, node)))
         self.clusters: CephClusters | None = self._clusters()
 
     def all(self) -> tuple[Fencer, ...]:

@@ -28,6 +28,7 @@ from reconciler.adapters.power.switch import CommandSwitch
 from reconciler.adapters.status.tree import StatusTree
 from reconciler.adapters.store.leases import StoreLeases
 from reconciler.adapters.store.sqlite.store import SqliteStore
+from reconciler.loops.fencing.watchdog import WatchdogKeeper
 from reconciler.loops.guests.node_status import NodeFacts
 from reconciler.loops.membership.session import Begun, Entry, HostIdentity
 from reconciler.loops.node_ports import NodePorts
@@ -48,7 +49,7 @@ from reconciler.resources.fencing import canonical, client_host, is_client
 from reconciler.resources.infrastructure import DirectoryPool, PoolType, StoragePoolSpec
 from reconciler.resources.manifest import parse_manifest
 from reconciler.resources.membership import Member, NodeHealth
-from reconciler.resources.records import STORE_SCHEMA, ArmedWatchdog
+from reconciler.resources.records import STORE_SCHEMA
 from vcld.config import Config, MeshTls, StoreType
 from vcld.fencing import Fencers
 from vcld.stop_at import stop_at
@@ -89,7 +90,7 @@ class Way:
     health: Callable[[], NodeHealth]
     begin_anew: Callable[[], None]
     shut_out: Callable[[], bool]
-    armed: Callable[[], ArmedWatchdog | None]
+    watchdog: WatchdogKeeper | None
     keeper: OrderKeeper
     past: StorePast
 
@@ -165,7 +166,7 @@ def node_ports(
         flags=outside.flags,
         begin_anew=way.begin_anew,
         shut_out=way.shut_out,
-        armed=way.armed,
+        watchdog=way.watchdog,
         past=way.past,
         timers=load_timers(config.timers),
         reached=stop_at(os.environ),

@@ -6,8 +6,9 @@ No decisions here: what a loop needs is named, and who is told of what.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -23,6 +24,7 @@ from reconciler.loops.fencing.confirmations import Confirmations
 from reconciler.loops.fencing.isolation import Hold, Isolation, IsolationContext
 from reconciler.loops.fencing.osds import OsdContext, OsdWatch
 from reconciler.loops.fencing.rejoin import Rejoin, RejoinContext
+from reconciler.loops.fencing.watchdog_proof import WatchdogFencer, facts_of
 from reconciler.loops.guests.agent import Agent
 from reconciler.loops.guests.node_status import NodeReporter
 from reconciler.loops.host.context import NodeContext
@@ -97,6 +99,7 @@ class Node:
     osds: OsdWatch | None
     power: NodePower
     inventories: Inventories
+    doubt: Callable[[], str]
     frozen: Callable[[], str]
 
     def loops(self) -> Mapping[str, Life]:
@@ -117,6 +120,8 @@ class Node:
             found["mesh"] = self.ports.transport.run
         if self.ports.leases is not None:
             found["leases"] = self.membership.run_leases
+        if self.ports.watchdog is not None and not self.doubt():  # a lease in the wrong store feeds nothing
+            found["watchdog"] = partial(self.ports.watchdog.run, lambda: self.membership.renewed_at)
         found |= self.power.loops(frozen=bool(self.frozen()))
         if not self.frozen():
             if self.ports.leases is not None:
@@ -139,6 +144,16 @@ class Node:
             if self.osds is not None:
                 found["osds"] = self.osds.run
         return found
+
+    async def leave(self, stop: Callable[[], Awaitable[None]]) -> None:
+        """The clean end of a daemon whose session stands; guests go on. `stop()` ends the loops."""
+        if self.ports.watchdog is not None:
+            await self.ports.watchdog.retire(self.clients.confirm)  # the copy of the store is still followed
+        await stop()
+        with contextlib.suppress(StoreError):
+            await self.events.flush()
+        with contextlib.suppress(StoreError):
+            await self.membership.say_goodbye()
 
     def _alarms(self) -> NodeAlarms:
         return NodeAlarms(
@@ -177,6 +192,10 @@ def assemble(
     power = _power(ports, bare)
     membership = Membership(_membership_context(ports, begun, views, power))
     power.attach(membership)
+    if (fencers := ports.fencers) is not None:
+        waiting = WatchdogFencer(partial(facts_of, views, membership), ports.clock)
+        ports = replace(ports, fencers=lambda: (*fencers(), waiting))
+    armed = ports.watchdog.armed if ports.watchdog is not None else lambda: None
     writer.committed = membership.wake
     hold = Hold()
     manifests = _manifests(ports, views, writer, events, frozen)
@@ -266,12 +285,13 @@ def assemble(
         rejoin=rejoin,
         confirmations=Confirmations(views, writer, ports.clock, ports.timers, witness, events.record),
         departure=departure,
-        clients=OwnClients(views, writer, name, begun, ports.ceph_clients, ports.armed),
+        clients=OwnClients(views, writer, name, begun, ports.ceph_clients, armed),
         isolation=isolation,
         schema=schema,
         osds=osds,
         power=power,
         inventories=inventories,
+        doubt=doubt,
         frozen=frozen,
     )
 

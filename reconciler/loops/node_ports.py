@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from reconciler.loops.fencing.watchdog import WatchdogKeeper
 from reconciler.loops.guests.node_status import NodeFacts
 from reconciler.loops.host.context import Deadlines
 from reconciler.loops.host.pools import BackendFactory
@@ -25,7 +26,6 @@ from reconciler.ports.store import Store
 from reconciler.ports.transport import Transport
 from reconciler.resources.infrastructure import StoragePoolSpec
 from reconciler.resources.membership import NodeHealth
-from reconciler.resources.records import ArmedWatchdog
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,10 +33,11 @@ class NodePorts:
     """Everything outside of the loops. Without `transport` and `leases` the cluster is this one node.
 
     `pools` need no manifest; `health` is asked at every heartbeat and must be quick. Without `fencers` nobody
-    is ever fenced; they come and go with the pools. Without `osds` Ceph is never told that any are down.
+    is ever fenced; they come and go with the pools, and `assemble` adds the one that waits for watchdogs.
+    Without `osds` Ceph is never told that any are down.
     `ceph_pools()`: the fsid of each pool that is on Ceph; `ceph_clients()`: the addresses of all clients of
     Ceph that this process has had. `begin_anew` ends this run of the daemon and begins the next.
-    `shut_out()`: the store's storage lets this host in no more. `armed()`: its watchdog.
+    `shut_out()`: the store's storage lets this host in no more. `watchdog`: this host's own.
     `keeper`: what it knows of orders to shut down; `switch`: the host's power; `flags`: Ceph's. `past`: what
     this node remembers of its store.
     """
@@ -65,7 +66,7 @@ class NodePorts:
     osds: Osds | None = None
     ceph_pools: Callable[[], Mapping[str, str]] = dict
     ceph_clients: Callable[[], Iterable[str]] = tuple
-    armed: Callable[[], ArmedWatchdog | None] = lambda: None
+    watchdog: WatchdogKeeper | None = None
     begin_anew: Callable[[], None] = lambda: None
     shut_out: Callable[[], bool] = lambda: False
     reached: Callable[[str], None] = lambda point: None

@@ -45,7 +45,7 @@ class WatchdogFencer:
         """Of each node, in which session it is armed, and since when that is known here."""
 
     def unready(self, order: FenceOrder) -> str:
-        """See Fencer."""
+        """See Fencer. The wait begins when it is first found ready, while other fencers have their turn."""
         facts = self._facts(order.node)
         if facts is None:
             return f"{order.node} has no armed hardware watchdog"

@@ -19,7 +19,6 @@ from random import Random
 from reconciler.loops.assembly import Node as Loops
 from reconciler.loops.assembly import assemble
 from reconciler.loops.fencing.watchdog import WatchdogKeeper
-from reconciler.loops.fencing.watchdog_proof import WatchdogFencer, facts_of
 from reconciler.loops.guests.node_status import NodeFacts
 from reconciler.loops.host.supervisor import Life, Supervisor
 from reconciler.loops.membership.session import (
@@ -54,7 +53,7 @@ from reconciler.ports.disks import DiskBackend
 from reconciler.ports.fencer import Fencer
 from reconciler.ports.osds import Osds
 from reconciler.resources import keys
-from reconciler.resources.errors import HostFenced, InvalidInput, StoreError
+from reconciler.resources.errors import HostFenced, InvalidInput
 from reconciler.resources.infrastructure import StoragePoolSpec
 from reconciler.resources.membership import MESH_PORT, Member, NodeHealth
 from reconciler.resources.records import dump
@@ -276,8 +275,13 @@ class SimCluster:
             (ports, keeper, dog), host, identity, begun, cache, trusted, over
         )
         supervisor = Supervisor(ports.clock, ports.ids)
-        supervisor.start({**loops.loops(), **_beside(host, loops, trusted, dog)})
-        await self._until_stopped(loops, supervisor, over, dog)
+        supervisor.start({**loops.loops(), **_beside(host, loops, trusted)})
+        try:
+            await over.wait()
+            await supervisor.stop()
+        except asyncio.CancelledError:  # SIGTERM
+            await loops.leave(supervisor.stop)
+            raise
         for request in host.requests:
             request.cancel()
         return over.is_set()
@@ -389,10 +393,7 @@ class SimCluster:
     ) -> Loops:
         ports, keeper, dog = given
         fencers = tuple(self._fencers(ports))
-        if any(each.watchdog for each in self.hosts.values()):
-            fencers += (
-                WatchdogFencer(lambda name: facts_of(loops.views, loops.membership, name), ports.clock),
-            )
+        fences = bool(fencers) or any(each.watchdog for each in self.hosts.values())
         outside = LoopPorts(
             entry=entry,
             clock=ports.clock,
@@ -417,17 +418,16 @@ class SimCluster:
             switch=SimSwitch(lambda: self._goes_off(ports.name)),
             flags=self.flags if self.site is not None else None,
             timers=self._timers,
-            fencers=(lambda: fencers) if fencers else None,
+            fencers=(lambda: fencers) if fences else None,
             osds=self._osds(ports),
-            armed=dog.armed if dog is not None else lambda: None,
+            watchdog=dog,
             begin_anew=over.set,
             shut_out=lambda: self.site is not None and not cache.healthy and self.site.shuts_out(ports.name),
             reached=lambda point: self._reached(ports.name, point),
             past=trusted.past,
         )
         writer = Writer(ports.store, cache, ports.ids)
-        loops = assemble(outside, begun, cache, writer, lambda: trusted.frozen)
-        return loops
+        return assemble(outside, begun, cache, writer, lambda: trusted.frozen)
 
     def _goes_off(self, name: str) -> None:
         """Its host, a moment after it was told to: whoever tells it runs there."""
@@ -453,26 +453,6 @@ class SimCluster:
         specs = host.running.pools.specs().items()
         return {name: self.site.images.fsid for name, spec in specs if spec.rbd is not None}
 
-    @staticmethod
-    async def _until_stopped(
-        loops: Loops, supervisor: Supervisor, over: asyncio.Event, dog: WatchdogKeeper | None
-    ) -> None:
-        """Until SIGTERM, then the clean end of a daemon; or until the session is over, and nothing is left
-        to end cleanly."""
-        try:
-            await over.wait()
-            await supervisor.stop()
-            return
-        except asyncio.CancelledError:
-            if dog is not None:
-                await dog.retire(loops.clients.confirm)
-            await supervisor.stop()
-            with contextlib.suppress(StoreError):
-                await loops.events.flush()
-            with contextlib.suppress(StoreError):
-                await loops.membership.say_goodbye()
-            raise
-
 
 def _run_of(ports: NodePorts, host: Host) -> LastRun:
     return LastRun(boot_id=ports.boot_id, machine_id=host.machine_id, node=host.node)
@@ -490,15 +470,13 @@ def _opened_again(before: MemoryManifestDirectory, node: str) -> MemoryManifestD
     return found
 
 
-def _beside(host: Host, loops: Loops, trusted: Trust, dog: WatchdogKeeper | None) -> Mapping[str, Life]:
+def _beside(host: Host, loops: Loops, trusted: Trust) -> Mapping[str, Life]:
     """What the daemon runs besides the node's loops."""
     clock = loops.ports.clock
     liveness = Liveness(lambda: view_of(loops), clock, loops.ports.timers.mesh_heartbeat)
     tree = StatusTreeLoop(loops.cache, host.status, clock, merge=liveness.merged)
     liveness.subscribe(lambda names: tree.mark(frozenset(keys.member(name) for name in names)))
     beside: dict[str, Life] = {"liveness": liveness.run, "status": tree.run}
-    if dog is not None and not trusted.frozen:
-        beside["watchdog"] = partial(dog.run, lambda: loops.membership.renewed_at)
     if host.last_run is not None:
         keep_seen, keep_run = partial(setattr, host, "seen"), partial(setattr, host, "last_run")
         remembering = Remembering(loops, trusted, host.last_run, keep_seen=keep_seen, keep_run=keep_run)
