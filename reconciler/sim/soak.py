@@ -27,7 +27,7 @@ from reconciler.sim.people.backups import Backups
 from reconciler.sim.people.caretakers import Caretakers, Movers
 from reconciler.sim.people.disks import IMAGE_FILE, THEIR_VMS, DiskPeople
 from reconciler.sim.people.hermits import Hermits
-from reconciler.sim.people.hosts.electricians import Electricians
+from reconciler.sim.people.hosts.electricians import ON_FILES, Electricians
 from reconciler.sim.people.hosts.outfitters import Outfitters
 from reconciler.sim.people.hosts.switches import Switches
 from reconciler.sim.people.hosts.technicians import Technicians
@@ -285,6 +285,7 @@ class _Run:
             electricians.fit_watchdogs()
         if plan.watchdogs or plan.agents:
             electricians.begin(plan.pace)
+            self._to_run += ON_FILES
         if plan.joins:
             Outfitters(self._cluster, agenda, plan.seed).begin(plan.pace)
         ambushes = Ambushes(self._cluster, agenda, plan.seed)

@@ -13,7 +13,7 @@ from reconciler.sim.world.random_faults import of_one_host
 PERIODS = (0.0, 10.0, 10.0, 20.0, 30.0)
 """A host that is reset soon has no guests left to do harm, so some have none."""
 POOL = "server"
-VMS = ("w", "x")
+ON_FILES = ("w", "x")
 """They have files: no blocklist is a proof for them."""
 
 
@@ -35,13 +35,13 @@ class Electricians:
         cluster, first = self._cluster, min(self._cluster.hosts)
         spec = f"{{type: directory, directory: {{path: /{POOL}, format: raw, shared: true}}}}"
         cluster.save(first, f"{POOL}.yaml", document("StoragePool", POOL, spec))
-        for vm in VMS:
+        for vm in ON_FILES:
             cluster.save(first, vm_file(vm), virtual_machine(vm, memory="64Mi", disk="1Gi", pool=POOL))
         self._agenda.now_and_then(self._random, 30.0 + 10 * pace, self._happen)
 
     def _happen(self) -> None:
         random, world = self._random, self._cluster.world
-        host = random.choice(running(self._cluster, random.choice(VMS)) or sorted(self._cluster.hosts))
+        host = random.choice(running(self._cluster, random.choice(ON_FILES)) or sorted(self._cluster.hosts))
         period = self._cluster.hosts[host].watchdog or 5.0
         lasts = random.triangular(1.0, 7.0, 7.0) * period
         lines = [(0.0, f"isolate {host}"), (0.0, f"store-cut {host}")]
