@@ -101,7 +101,7 @@ def test_the_vm_of_a_host_that_is_cut_off_runs_elsewhere_as_soon_as_the_wait_is_
 @pytest.mark.parametrize("end", ["kill", "stop"])
 def test_a_daemon_that_ends_just_before_the_reset_puts_it_off_by_a_period(people, end):
     cut_off(people)
-    people.world.run_for(42.0 if end == "kill" else 30.0)
+    people.world.run_for(42.0 if end == "kill" else 34.0)
     people.world.faults.do(f"{end} r3")
     people.world.run_until(lambda: not people.disks("db"), 45.0, "the host is reset")
     assert people.world.now > 70.0
