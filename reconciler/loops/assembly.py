@@ -383,7 +383,7 @@ def _power(ports: NodePorts, context: NodeContext) -> NodePower:
     return NodePower(
         NodePowerContext(
             node=context.node,
-            owns=context.owns,
+            owns=context.surely_owns,
             clock=ports.clock,
             ids=ports.ids,
             keeper=ports.keeper,

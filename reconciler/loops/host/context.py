@@ -104,6 +104,10 @@ class NodeContext:
         """Whether vcl made the domain for this cluster, or one that a node belonged to before."""
         return self.past.knowing(self.views.earlier_clusters()).owns(domain, self.node, self.cluster_uid)
 
+    def surely_owns(self, domain: Observed) -> bool:
+        """See StorePast."""
+        return self.past.knowing(self.views.earlier_clusters()).surely_owns(domain, self.cluster_uid)
+
     def host_of(
         self, name: str, vm: VirtualMachineSpec | None, inventory: Mapping[str, Mapping[str, Observed]]
     ) -> str | None:

@@ -66,10 +66,12 @@ class StorePast:
 
     def owns(self, domain: Observed, node: str, cluster_uid: str) -> bool:
         """Whether vcl made the domain for this node's cluster, or for one that the node belonged to."""
-        if not domain.uid or domain.cluster_uid == cluster_uid:
-            return bool(domain.uid)
-        named = domain.node == node and bool(domain.cluster_uid)
-        return domain.cluster_uid in self.clusters or (self.forgot and named)
+        named = domain.node == node and bool(domain.uid and domain.cluster_uid)
+        return self.surely_owns(domain, cluster_uid) or (self.forgot and named)
+
+    def surely_owns(self, domain: Observed, cluster_uid: str) -> bool:
+        """By its cluster's id: a domain that only names the node could be another cluster's on this host."""
+        return bool(domain.uid) and domain.cluster_uid in (cluster_uid, *self.clusters)
 
 
 def doubt(before: Seen | None, now: Seen, then: str | None = None) -> str:

@@ -172,13 +172,6 @@ def r3_misses_a_cluster_and_gets_db(people):
     people.world.run_for(5.0)
 
 
-def r3_runs_db_and_forgets_its_cluster(people):
-    people.save("db", vm("db", ROOT, nodeSelector="{node: r3}"))
-    people.runs("db", FILE)
-    people.world.node("r3").kill()
-    people.cluster.hosts["r3"].seen = None
-
-
 def test_a_guest_is_taken_over_on_a_host_that_has_missed_the_cluster_whose_mark_it_has(people):
     r3_misses_a_cluster_and_gets_db(people)
     lose_the_store(people)
@@ -186,25 +179,39 @@ def test_a_guest_is_taken_over_on_a_host_that_has_missed_the_cluster_whose_mark_
     assert people.status("db").phase is Phase.RUNNING
 
 
-@pytest.mark.parametrize(
-    ("before", "store"),
-    [
-        (r3_misses_a_cluster_and_gets_db, "answers"),
-        (r3_misses_a_cluster_and_gets_db, "is away"),
-        (r3_runs_db_and_forgets_its_cluster, "answers"),
-    ],
-)
-def test_a_shutdown_reaches_a_guest_of_such_a_cluster_that_is_not_taken_over(people, before, store):
-    before(people)
+def lose_the_store_and_the_manifest(people):
     for host in people.cluster.hosts.values():
         del host.directory.files["db.yaml"]
     lose_the_store(people)
     assert (people.disks("db"), people.stored(keys.claim("db"))) == ((FILE,), None)
+
+
+def shut_down(people):
+    requests = people.cluster.loops("r1").power.requests
+    people.world.call("r1", lambda _: requests.shut_down(ShutdownRequest(deadline=60.0)))
+
+
+@pytest.mark.parametrize("store", ["answers", "is away"])
+def test_a_shutdown_reaches_a_guest_of_such_a_cluster_that_is_not_taken_over(people, store):
+    r3_misses_a_cluster_and_gets_db(people)
+    lose_the_store_and_the_manifest(people)
     if store == "is away":
         people.world.node("r3").kill()
         people.world.storage.cut("r3")
         people.world.node("r3").start()
         people.world.run_for(10.0)
-    requests = people.cluster.loops("r1").power.requests
-    people.world.call("r1", lambda _: requests.shut_down(ShutdownRequest()))
+    shut_down(people)
     people.runs("db")
+
+
+def test_but_not_one_that_only_names_a_host_without_a_memory(people):
+    """Just so does a new cluster look that is tried out on a host of another one."""
+    people.save("db", vm("db", ROOT, nodeSelector="{node: r3}"))
+    people.runs("db", FILE)
+    for name, host in people.cluster.hosts.items():
+        people.world.node(name).kill()
+        host.seen = None
+    lose_the_store_and_the_manifest(people)
+    shut_down(people)
+    people.world.run_for(90.0)
+    assert people.disks("db") == (FILE,)
