@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+from reconciler.sim.people.answers import PATIENT, Answers
 from reconciler.sim.scenarios.expect import running
 from reconciler.sim.scenarios.writing import document, virtual_machine, vm_file
 from reconciler.sim.site.cluster import SimCluster
@@ -24,6 +25,7 @@ class Electricians:
         self._cluster = cluster
         self._agenda = agenda
         self._random = Random(f"{seed}/outages")
+        self._answers = Answers(cluster, self._random, lambda vm, disk: None, choose=False)
 
     def fit_watchdogs(self) -> None:
         """Before the daemons start."""
@@ -38,6 +40,13 @@ class Electricians:
         for vm in ON_FILES:
             cluster.save(first, vm_file(vm), virtual_machine(vm, memory="64Mi", disk="1Gi", pool=POOL))
         self._agenda.now_and_then(self._random, 30.0 + 10 * pace, self._happen)
+        cluster.world.schedule.call_later(self._agenda.ends, self._answer)
+
+    def _answer(self) -> None:
+        """For ever. Nobody edits their manifests, so a question about a disk stays, and fails the run."""
+        self._cluster.world.schedule.call_later(PATIENT, self._answer)
+        for vm in ON_FILES:
+            self._answers.give(vm)
 
     def _happen(self) -> None:
         random, world = self._random, self._cluster.world
