@@ -72,8 +72,9 @@ def constraints(draw: st.DrawFn, name: str) -> NamedConstraint:
 
 @st.composite
 def clusters(draw: st.DrawFn, *, running: bool = True) -> Cluster:
-    """At most five nodes and a dozen VMs."""
-    names = NAMES[: draw(st.integers(1, 5))]
+    """At most five nodes and a dozen VMs. In a new store no node has reported yet."""
+    names = NAMES[: draw(st.integers(0, 5))]
+    running = running and bool(names)  # the node of a VM counts as one
     return Cluster(
         nodes=[draw(nodes(name)) for name in names],
         vms=[draw(vms(f"v{number}", running)) for number in range(draw(st.integers(0, 12)))],

@@ -42,6 +42,11 @@ def test_vms_are_spread_over_the_nodes() -> None:
     assert all(step.kind is Kind.PLACE for step in found.steps)
 
 
+def test_before_any_node_has_reported_all_wait() -> None:
+    found = plan([], [vm("a")], [rule("Spread")], FULL)
+    assert (found.steps, found.refused) == ((), {"a": {}})
+
+
 def test_who_gets_no_place_is_told_why_by_node() -> None:
     big = vm("big1", "r1", memory=13 * GIB, labels={})
     nodes = [R1, R2, replace(R3, refuses="in maintenance")]

@@ -62,9 +62,9 @@ def restore(state: State, may_move: MayMove, looks: int) -> None:
     """Bring back who was moved and need not be."""
     problem = state.problem
     if any(
-        home not in (NOWHERE, now) and now != NOWHERE and problem.reachable[problem.kind[vm]][home]
+        problem.open[home] and problem.reachable[problem.kind[vm]][home]
         for vm, (home, now) in enumerate(zip(problem.at, state.at, strict=True))
-        if problem.open[home]
+        if home != now and NOWHERE not in (home, now)
     ):
         _Shuffle(state, may_move, (), looks, swaps=False).bring_back()
 
