@@ -32,7 +32,7 @@ from reconciler.resources.fencing import (
 from reconciler.resources.infrastructure import NodeSpec
 from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.kinds import Kind
-from reconciler.resources.membership import Heartbeat, NodeLease
+from reconciler.resources.membership import Heartbeat
 from reconciler.resources.migrations import MigrationSide
 from reconciler.resources.records import Binding, Claim, DiskClaim, Session
 
@@ -220,9 +220,9 @@ class FactReader:
         """Boots that are seen to be up under the node's name, unless it is another machine by now."""
         found = set()
         if sight is not None and sight.heartbeat is not None and heard(sight, self._given.timers):
-            found.add(_speaker(sight.heartbeat))
+            found.add(machine_of(sight.heartbeat))
         if sight is not None and sight.lease is not None and renews(sight, self._given.timers):
-            found.add(_speaker(sight.lease))
+            found.add(machine_of(sight.lease))
         return frozenset(speaker.boot_id for speaker in found if not speaker.differs(host))
 
     def _is_dated(self, node: str) -> bool:
@@ -284,7 +284,3 @@ class FactReader:
     @staticmethod
     def _info(fencer: Fencer, unready: str) -> FencerInfo:
         return FencerInfo(id=fencer.id, method=fencer.method, fsid=fencer.fsid, unready=unready)
-
-
-def _speaker(said: Heartbeat | NodeLease) -> Machine:
-    return Machine(boot_id=said.boot_id, machine_id=said.machine_id)

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.planning.membership.machines import Machine
-from reconciler.planning.membership.store_memory import Seen
+from reconciler.planning.membership.store_memory import Seen, StorePast
 from reconciler.resources.domains import Observed
 from reconciler.resources.membership import Member
 
@@ -32,7 +32,7 @@ class LastRun:
 
     def owns(self, domain: Observed) -> bool:
         """Whether vcl made the domain for one of these clusters."""
-        return bool(domain.uid) and domain.cluster_uid in (self.cluster_uid, *self.former)
+        return StorePast(clusters=self.former).surely_owns(domain, self.cluster_uid)
 
 
 def kept_out_by(node: str, guests: Iterable[str]) -> str:

@@ -15,7 +15,7 @@ from reconciler.planning.membership.liveness import Sight, heard, renews
 from reconciler.planning.migration.steps import hosts_of
 from reconciler.planning.timers import Timers
 from reconciler.resources.fencing import FenceRecord
-from reconciler.resources.membership import Member
+from reconciler.resources.membership import Heartbeat, Member, NodeLease
 from reconciler.resources.records import Claim, Session
 
 NAMED = 3
@@ -119,8 +119,8 @@ def taken(new: Newcomer, session: Session | None, member: Member | None) -> Barr
     )
 
 
-def machine_of(record: Session | FenceRecord | None) -> Machine:
-    """The host that a session is, or was, of, or that a fencing is about; not known without a record."""
+def machine_of(record: Session | FenceRecord | Heartbeat | NodeLease | None) -> Machine:
+    """The host that has written this, or that a fencing is about; not known without a record."""
     return Machine() if record is None else Machine(boot_id=record.boot_id, machine_id=record.machine_id)
 
 
@@ -166,7 +166,7 @@ def booted_as(machine: Machine, there: Collection[str], sights: Sequence[Sight],
     so it has to be one of those that have its address, `there`."""
     for sight in sights:
         beat = sight.heartbeat if sight.name in there and heard(sight, timers) else None
-        if beat is not None and Machine(boot_id=beat.boot_id, machine_id=beat.machine_id).follows(machine):
+        if beat is not None and machine_of(beat).follows(machine):
             return sight.name
     return ""
 
