@@ -206,7 +206,7 @@ class Inventories:
 
     def _round(self) -> int:
         """The revision after which all nodes are to have looked."""
-        return (self._context.views.record(LEARNT, Learning) or Learning()).since
+        return self._context.views.learning().since
 
     def _is_asked(self, before: Inventory) -> bool:
         views = self._context.views

@@ -257,9 +257,13 @@ class Views:
         specs = self.specs(Kind.CLUSTER)
         return specs[min(specs)] if specs else ClusterSpec()
 
+    def learning(self) -> Learning:
+        """What is noted of the time before the store was accepted; empty without a readable record."""
+        return self.record(LEARNT, Learning) or Learning()
+
     def earlier_clusters(self) -> tuple[str, ...]:
         """Those of all nodes that have accepted this store."""
-        return (self.record(LEARNT, Learning) or Learning()).clusters
+        return self.learning().clusters
 
     def power_on(self) -> bool:
         """Whether VMs may run: the Cluster's `power`, and no `cluster shutdown` in force."""

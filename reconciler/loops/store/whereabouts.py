@@ -21,7 +21,7 @@ from reconciler.planning.guests.whereabouts import (
     unseen,
 )
 from reconciler.resources import keys
-from reconciler.resources.inventories import LEARNT, Inventory, Learning
+from reconciler.resources.inventories import Inventory
 from reconciler.resources.kinds import Kind
 
 
@@ -149,11 +149,10 @@ def outdated(views: Views, name: str) -> bool:
 
 def of_older_store(views: Views, key: str) -> bool:
     """Whether a person has accepted the store, and the record was not written since."""
-    learning = views.record(LEARNT, Learning) or Learning()
+    learning = views.learning()
     return bool(learning.by) and views.cache.revision_of(key) <= learning.since
 
 
 def known_vms(views: Views, *more: str) -> tuple[str, ...]:
     """The names of all VMs, of those that there were before the store was accepted, and these."""
-    learning = views.record(LEARNT, Learning) or Learning()
-    return tuple(sorted({*views.names(Kind.VIRTUAL_MACHINE), *learning.vms, *more}))
+    return tuple(sorted({*views.names(Kind.VIRTUAL_MACHINE), *views.learning().vms, *more}))
