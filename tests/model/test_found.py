@@ -5,6 +5,7 @@ from __future__ import annotations
 from reconciler.resources.domains import PauseReason
 from reconciler.sim.guests.guests import Life
 from reconciler.sim.world import World
+from reconciler.sim.world.links import storage
 from tests.loops.people import pool, vm
 from tests.sim.site.site import Site
 
@@ -50,9 +51,10 @@ def test_a_daemon_that_waits_to_be_let_in_gives_its_files_back() -> None:
         world.run_until(lambda: site.record(host) is None, 60.0, "the host is let in")
 
 
-def test_a_word_from_before_the_fencing_is_no_proof() -> None:
+def test_a_word_from_before_the_fencing_is_no_proof(monkeypatch) -> None:
     """A node ends its guests, because it alone has lost the store, and says so. The store is back while the
     master writes its intent, which takes two seconds: by then the guest runs again."""
+    monkeypatch.setattr(storage, "LATE_WITHIN", 0.01)  # or the master may give its intent up
     with World(seed=8) as world:
         site = Word(world, vm=WEB, others=(FILES,))
         world.run_until(lambda: site.owner() and site.runs_on(site.owner()), 30.0, "it runs")
@@ -71,5 +73,7 @@ def test_a_word_from_before_the_fencing_is_no_proof() -> None:
         world.node(host).pause()
         world.storage.heal(master)
         world.run_until(lambda: site.record(host) is not None, 5.0, "it is fenced")
+        world.run_for(0.2)
+        assert site.is_heard_empty(host), "the word is too old to mislead anybody: this shows nothing"
         world.run_for(30.0)
         assert site.owner() == host
