@@ -2,7 +2,8 @@
 loops/fencing/rejoin.py.
 
 Invariants (SAFETY rules 10, 15): only whole-host entries of this host's own addresses are taken off here,
-and only after another boot; a client that is on the list by itself is given up, never taken off.
+and only after another boot, with no guest here; a client that is on the list by itself is given up, never
+taken off.
 """
 
 from __future__ import annotations
@@ -15,11 +16,12 @@ from typing import TYPE_CHECKING
 
 from reconciler.adapters.fencing.last_run import LastRunFile
 from reconciler.adapters.host.machine import facts as host
+from reconciler.loops.fencing.lobby import OwnKey
 from reconciler.loops.membership.session import NotAdmitted
 from reconciler.planning.fencing.homecoming import LastRun, after_arrival, may_let_itself_in, way_in
 from reconciler.resources.errors import FenceFailed, HostFenced, StoreError
 from reconciler.resources.fencing import canonical, client_host, host_entry, is_client
-from vcld.config import Config, StoreType
+from vcld.config import Config
 
 if TYPE_CHECKING:
     from reconciler.adapters.fencing.ceph_blocklist import CephBlocklistFencer
@@ -45,31 +47,23 @@ class Homecoming:
         )
         self.barred = False
         """Whether the store has answered that this daemon may not begin."""
-        self._decided = config.store.type is not StoreType.RADOS
-        self._may = False
+        self._key = OwnKey(self._refusal)
         self._saved: LastRun | None = None
 
     async def let_in(self) -> None:
         """Take this host's own whole-host entries off the list, if it may. What fails is tried again with the
         next attempt at the store."""
-        if not self._decided:
-            why = may_let_itself_in(self._file.load(), self.now, host.has_guests())
-            self._decided, self._may = True, not why
-            log.debug("homecoming: %s", why or "this host may take itself off the blocklist")
-        if not self._may:
-            return
         try:
-            async with self._blocklist() as fencer:
-                await fencer.let_in(self._addresses(fencer), timeout=WITHIN)
+            await self._key.turn(lambda: self.fenced(lasting=False), self._lift)
         except FenceFailed as error:
             log.warning("homecoming: %s", error)
 
-    async def fenced(self) -> bool:
-        """Whether the blocklist has this host as a whole, for years: only a fence does that. Raises
-        FenceFailed."""
+    async def fenced(self, *, lasting: bool = True) -> bool:
+        """Whether the blocklist has this host as a whole; `lasting`: for years, which only a fence does.
+        Raises FenceFailed."""
         async with self._blocklist() as fencer:
             hosts = {host_entry(address) for address in self._addresses(fencer)}
-            return bool(await fencer.listed(hosts, timeout=WITHIN, lasting=True))
+            return bool(await fencer.listed(hosts, timeout=WITHIN, lasting=lasting))
 
     def note(self, error: StoreError) -> None:
         """Why an attempt at the store failed. What a fenced host waits for is said with it."""
@@ -84,13 +78,20 @@ class Homecoming:
     def arrived(self, session: int) -> None:
         """The store is reached: from now on this is the last run. Raises VclError."""
         self.remember(after_arrival(self._file.load(), self.now, session))
-        self._may = self.barred = False
+        self._key, self.barred = OwnKey(self._refusal), False
 
     def remember(self, run: LastRun) -> None:
         """Keep it, if it is new. Raises VclError."""
         if run != self._saved:
             self._file.save(run)
             self._saved = run
+
+    def _refusal(self) -> str:
+        return may_let_itself_in(self._file.load(), self.now, host.has_guests())
+
+    async def _lift(self) -> None:
+        async with self._blocklist() as fencer:
+            await fencer.let_in(self._addresses(fencer), timeout=WITHIN)
 
     @asynccontextmanager
     async def _blocklist(self) -> AsyncIterator[CephBlocklistFencer]:

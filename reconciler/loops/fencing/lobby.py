@@ -1,5 +1,6 @@
 """A daemon that is started while its host is fenced, in the boot that was fenced: it cannot read the store,
 and makes sure that nothing of the cluster is left here. Then waiting_heart.py says so, and it is let in.
+In another boot it may let itself in.
 
 Invariants (SAFETY rules 7, 9, 15): a guest is ended only while the whole host is on the blocklist for years,
 which nothing but a fence does, and only one with this cluster's and this node's marks; one that came by hand
@@ -26,6 +27,28 @@ log = logging.getLogger(__name__)
 LOOK = 2.0
 WITHIN = 10.0
 """Seconds for a controller to answer."""
+
+
+class OwnKey:
+    """Takes this host off the blocklist while its daemon waits for the store. `refusal()`: what
+    `may_let_itself_in` says now. One refusal is final: a killed QEMU's last write may be under way."""
+
+    def __init__(self, refusal: Callable[[], str]) -> None:
+        self._refusal = refusal
+        self._refused: str | None = None
+
+    async def turn(self, listed: Callable[[], Awaitable[bool]], lift: Callable[[], Awaitable[None]]) -> None:
+        """Before each attempt at the store. Raises what the two raise."""
+        if self._refused is None:
+            self._refused = self._refusal()
+        if self._refused or not await listed():
+            return
+        # A guest may have come while the daemon waited. None opens an image once the host is listed.
+        self._refused = self._refusal()
+        if self._refused:
+            log.warning("this host does not take itself off the blocklist: %s", self._refused)
+        else:
+            await lift()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

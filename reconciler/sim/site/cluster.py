@@ -18,6 +18,7 @@ from random import Random
 
 from reconciler.loops.assembly import Node as Loops
 from reconciler.loops.assembly import assemble
+from reconciler.loops.fencing.lobby import OwnKey
 from reconciler.loops.fencing.watchdog import WatchdogKeeper
 from reconciler.loops.guests.node_status import NodeFacts
 from reconciler.loops.host.supervisor import Life, Supervisor
@@ -246,13 +247,17 @@ class SimCluster:
         host.directory = _opened_again(host.directory, host.node)
         identity = self._entry(ports, host)
         now = _run_of(ports, host)
-        may = not may_let_itself_in(host.last_run, now, bool(self.guests(ports.name)))
-
+        key = OwnKey(lambda: may_let_itself_in(host.last_run, now, bool(self.guests(ports.name))))
         accept, host.accepts = host.accepts, False
 
+        async def listed() -> bool:
+            return self.site is None or self.site.bars(ports.name)
+
+        async def lift() -> None:
+            self._let_in(ports.address)
+
         async def attempt() -> _Entered:
-            if may:
-                self._let_in(ports.address)
+            await key.turn(listed, lift)
             after = last_session(host.seen, host.last_run)
             begun = await begin(ports.store, identity, ports.clock, ports.ids, after=after)
             trusted = await trust(ports.store, host.seen, begun, accept=accept)

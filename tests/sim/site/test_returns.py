@@ -104,3 +104,21 @@ def test_a_host_is_fenced_though_a_node_that_was_deleted_had_its_address() -> No
         world.run_for(1.0)
         world.node(home).power_off()
         assert site.failed_over_from(home)
+
+
+def test_a_host_that_has_booted_does_not_lift_its_fence_over_a_guest_that_came_while_it_waited() -> None:
+    """Its daemon waits since it has another name; the host was empty when that began."""
+    with World(seed=3) as world:
+        site = Site(world, others=(virtual_machine("db", disk="1Gi"),)).started()
+        world.run_for(10.0)
+        host = site.claim("db").node
+        assert site.owner() not in ("", host)
+        site.cluster.rename(host, "renamed")
+        world.node(host).power_off()
+        world.node(host).power_on()
+        world.run_for(0.5)
+        by_hand.migrate(site.cluster, "web", host)
+        world.run_until(lambda: site.ceph.bars(host), 30.0, "it is fenced")
+        world.run_for(30.0)
+        assert site.alive_on(host)
+        assert site.ceph.bars(host)
