@@ -162,7 +162,7 @@ class Inventories:
             if not await drop_old_requests(context):
                 self._changed.set()
                 return
-            nodes = self._others.nodes_now()
+            nodes = self._others.nodes()
             asked = nodes.members.union(untold(nodes))
             # They came after the backup, and may run VMs. One that was waited for has been deleted since.
             joined = {name: it for name, it in context.past.members.items() if name not in asked}

@@ -49,7 +49,7 @@ async def refuse_written(context: NodeContext, identities: Collection[str], vm: 
     these images. Ceph shows who does; of files only the guest's node can say it, until it holds them."""
     if context.whereabouts is None or not identities:
         return
-    nodes = context.whereabouts.nodes_now()  # once for both looks: a guest may be found between them
+    nodes = context.whereabouts.nodes()  # once for both looks: a guest may be found between them
     for node in sorted(nodes.inventories.keys() & nodes.members - nodes.down):
         for stray in nodes.inventories[node].strays:
             if stray.name != vm and await _files(context, stray.images, node) & {*identities}:

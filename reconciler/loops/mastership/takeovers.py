@@ -69,7 +69,7 @@ class Takeovers:
     async def _learn(self, whereabouts: Whereabouts, names: Iterable[str]) -> str:
         """Whom the master still waits for before anything is placed; empty once enough is known."""
         context = self._context
-        nodes, now = whereabouts.nodes_now(), context.clock.monotonic()
+        nodes, now = whereabouts.nodes(), context.clock.monotonic()
         if nodes.learning is not None and nodes.learning.done:
             self._began = None
             return ""

@@ -51,15 +51,12 @@ class Whereabouts:
             self._nodes = None
 
     def nodes(self) -> Nodes:
-        """What is known of all nodes; `heard` is as it was when the store's records last changed."""
-        if self._nodes is None:
-            self._nodes = self.nodes_now()
+        """What is known of all nodes now."""
+        heard = self._heard()
+        if self._nodes is None or self._nodes.heard != heard:
+            members = (item.key for item in self._views.cache.prefix(keys.MEMBERS))
+            self._nodes = known_nodes(self._views, members, heard)
         return self._nodes
-
-    def nodes_now(self) -> Nodes:
-        """The same, as of now."""
-        members = (item.key for item in self._views.cache.prefix(keys.MEMBERS))
-        return known_nodes(self._views, members, self._heard())
 
     def _names(self, prefix: str) -> list[str]:
         return [item.key.removeprefix(prefix) for item in self._views.cache.prefix(prefix)]
@@ -72,14 +69,12 @@ class Whereabouts:
         """Why this node must not start the VM: it runs on another one, or may. `here`: why it must not take
         over what runs on it."""
         missed = self._missed(name, here=here)
-        if missed is not None and elsewhere(missed, self.nodes(), self._node):
-            return elsewhere(missed, self.nodes_now(), self._node)
-        return ""
+        return elsewhere(missed, self.nodes(), self._node) if missed is not None else ""
 
     def is_sought(self, name: str) -> bool:
         """Whether the VM must not be forgotten yet: its guest may have moved to another node."""
         missed = self._missed(name)
-        return missed is not None and asks(missed.claim) and is_sought(missed, self.nodes_now())
+        return missed is not None and asks(missed.claim) and is_sought(missed, self.nodes())
 
     def _missed(self, name: str, *, here: bool = False) -> Missed | None:
         views = self._views
@@ -97,22 +92,25 @@ class Whereabouts:
 
     def unseen(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM with these images may run on a node that was never heard of it."""
-        if not unheard(self.nodes()):
+        nodes = self.nodes()
+        if not unheard(nodes):
             return ""
         revision = self._views.cache.revision_of(keys.pin(name))
         claim, record = self._views.claim(name), self._views.spec_record(Kind.VIRTUAL_MACHINE, name)
         begun = bool((claim and claim.node) or (record and record.metadata.deletion_timestamp))
-        return unseen(name, identities, revision, self.nodes_now(), self._shared(), begun=begun)
+        return unseen(name, identities, revision, nodes, self._shared(), begun=begun)
 
     def never_heard(self, name: str) -> tuple[str, ...]:
-        """Who may have had that VM before the store was accepted, has said nothing since, and is not waited
-        for (`unseen`), since it is proven to be off; or deleted, which counts until the VM has run."""
-        nodes = self.nodes()
+        """Who may have had that VM before the store was accepted, and has said nothing since; a deleted node
+        counts until the VM has run. Who is waited for (`unseen`) is left out only while the VM is not
+        claimed: images are made under a claim, and that wait may be over by then, or never have been."""
+        nodes, claim = self.nodes(), self._views.claim(name)
         if nodes.learning is None or name not in nodes.learning.vms:
             return ()
         asked = nodes.members.union(nodes.learning.unheard if outdated(self._views, name) else ())
         silent = unheard(replace(nodes, members=asked, down=frozenset()))
-        return tuple(node for node in silent if node not in unheard(nodes))
+        waited = () if claim is not None and claim.node else unheard(nodes)
+        return tuple(node for node in silent if node not in waited)
 
     def anywhere(self, name: str, identities: Sequence[str]) -> str:
         """Why a VM that no record gives to anybody may run all the same, on whatever node; empty when it is

@@ -133,7 +133,7 @@ class Answers:
         asked = {where(*place) for place in _asked(context, name, _own(context))}
         if not asked or context.whereabouts is None or not views.exists(keys.binding(name)):
             return set()
-        nodes, said, found = context.whereabouts.nodes_now(), own_images(views), set()
+        nodes, said, found = context.whereabouts.nodes(), own_images(views), set()
         for node in nodes.heard & nodes.members:
             begun, own = views.record(keys.session(node), Session), said.get(node)
             session = begun.session if begun is not None else 0

@@ -12,6 +12,7 @@ from reconciler.resources import keys
 from reconciler.resources.inventories import LEARNT, Learning
 from reconciler.resources.places import OwnImages
 from reconciler.resources.records import load
+from reconciler.sim.fencer import SimPowerFencer
 from reconciler.sim.guests.guests import ALL, Faults
 from reconciler.sim.people.hosts.technicians import confirm_down
 from reconciler.sim.scenarios.verbs import ask_of_vm, ask_to_forget, ask_where_it_is
@@ -31,11 +32,15 @@ COPY = "{name: root, pool: own, source: {clone: {pool: own, image: golden}}}"
 @pytest.fixture
 def people():
     with World(seed=3) as world:
-        people = People(world, partial(SimCluster, fencers=lambda ports: (manual_fencer(ports),)))
-        people.save("own", pool("own", "/own", shared=False))
-        labelled = "apiVersion: vcl/v1\nkind: Node\nmetadata: {name: %s, labels: {at: %s}}\nspec: {}\n"
-        people.save("nodes", "---\n".join(labelled % (host, host) for host in HOSTS))
-        yield people
+        yield with_pools(world, lambda ports: (manual_fencer(ports),))
+
+
+def with_pools(world, fencers):
+    people = People(world, partial(SimCluster, fencers=fencers))
+    people.save("own", pool("own", "/own", shared=False))
+    labelled = "apiVersion: vcl/v1\nkind: Node\nmetadata: {name: %s, labels: {at: %s}}\nspec: {}\n"
+    people.save("nodes", "---\n".join(labelled % (host, host) for host in HOSTS))
+    return people
 
 
 def having(people, path=FILE):
@@ -158,6 +163,38 @@ def test_a_host_that_was_not_heard_since_an_older_store_may_have_it_though_it_is
     ask_of_vm(people.cluster, "r1", Verb.RETRY, "db")
     people.runs("db", FILE)
     assert having(people) == ["r3"]
+
+
+def test_also_when_a_fence_agent_switches_it_off_while_it_is_heard():
+    """And what only waited until it is off goes on."""
+    with World(seed=3) as world:
+        agent = SimPowerFencer(lambda node: world.node(node).power_off())
+        agent.hang = True
+        people = with_pools(world, lambda ports: (agent,))
+        people.save("web", vm("web", ROOT, nodeSelector="{at: r3}"), wait=10.0)
+        people.save("web", vm("web", ROOT), wait=5.0)
+        older_store_without_r3(people)
+        people.save("db", vm("db", OWN))
+        people.says("db", "it may run on r3")
+        world.storage.cut("r3")
+        world.node("r3").power_on()
+        world.run_for(5.0)
+        agent.hang = False
+        world.run_until(lambda: not world.node("r3").on, 120.0, "it is switched off")
+        world.run_until(lambda: people.home("web") not in ("", "r3"), 60.0, "web starts elsewhere")
+        people.runs("web", "/files/web.root.raw")
+        people.says("db", "one of that name may be on r3, not heard since")
+        assert having(people) == ["r3"]
+
+
+def test_nor_does_a_vm_that_runs_get_it_as_one_more_disk(people):
+    """Nothing else has that one wait for the host."""
+    people.save("web", vm("web", ROOT, nodeSelector="{at: r1}"), wait=10.0)
+    put(people, "r3", path="/own/web.data.raw")
+    older_store_without_r3(people)
+    people.save("web", vm("web", ROOT, OWN.replace("root", "data"), nodeSelector="{at: r1}"), wait=30.0)
+    assert having(people, "/own/web.data.raw") == ["r3"]
+    people.says("web", "one of that name may be on r3", "`replaces: own/web.data`")
 
 
 @pytest.mark.parametrize("stays", [True, False], ids=["stays", "goes off at once"])
