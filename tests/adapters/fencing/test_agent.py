@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
-import select
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
@@ -129,11 +129,11 @@ async def test_a_failure_is_told_without_the_password(fencer: AgentFencer) -> No
 async def test_a_dead_bmc_ends_with_its_whole_process_group(fencer: AgentFencer, tmp_path: Path) -> None:
     with pytest.raises(FenceFailed, match="did not finish `off` of r3 in time"):
         await fencer.fence(order(mode="hang"), CountingGuard(), timeout=4.0)
-    with contextlib.suppress(ProcessLookupError):
-        child = os.pidfd_open(int((tmp_path / "child").read_text()))
-        ended, _, _ = select.select([child], [], [], 30.0)
-        os.close(child)
-        assert ended
+    state = Path("/proc", (tmp_path / "child").read_text().strip(), "stat")
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        async with asyncio.timeout(30):
+            while state.read_text().rpartition(")")[2].split()[0] not in "ZX":
+                await asyncio.sleep(0.05)
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ could be anybody's, and keeps everybody from being proven dead.
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import signal
 import threading
@@ -19,6 +20,8 @@ from reconciler.resources.errors import ControllerUnavailable
 
 _DYING_SECONDS = 2.0
 _DEAD = frozenset((b"Z", b"X"))
+_PIDFD_SEND_SIGNAL = 424
+_PIDFD_OPEN = 434
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,11 +91,11 @@ class Processes:
                 self._kill(process)
 
     def _kill(self, process: Process) -> None:
-        handle = os.pidfd_open(process.pid)
+        handle = _system_call(_PIDFD_OPEN, process.pid, 0)
         try:
             entry = _entry(self._proc, process.pid)
             if entry is not None and entry.process == process:
-                signal.pidfd_send_signal(handle, signal.SIGKILL)
+                _system_call(_PIDFD_SEND_SIGNAL, handle, signal.SIGKILL, 0, 0)
         finally:
             os.close(handle)
 
@@ -123,6 +126,15 @@ class Processes:
         for process in sorted(known, key=lambda one: (one.started, one.pid)):
             found[known[process]] = (*found.get(known[process], ()), process)
         return found
+
+
+def _system_call(*words: int) -> int:
+    """By its number: Pythons that are built to run on any Linux, as conda-forge's, lack `os.pidfd_open`."""
+    result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, words))
+    if result < 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+    return result
 
 
 def _entry(proc: str, pid: int) -> _Entry | None:
