@@ -25,15 +25,14 @@ def read_config(path: Path | None) -> Config:
 
     Raises InvalidInput with every problem, each with file, line and column.
     """
-    if path is None:
-        if not DEFAULT_PATH.exists():
-            return Config()
-        path = DEFAULT_PATH
+    file = path or DEFAULT_PATH
     try:
-        data = path.read_bytes()
+        data = file.read_bytes()
     except OSError as error:
-        raise InvalidInput(f"cannot read the configuration {path}: {error.strerror}") from error
-    return parse_config(str(path), data)
+        if path is None and isinstance(error, FileNotFoundError):
+            return Config()
+        raise InvalidInput(f"cannot read the configuration {file}: {error.strerror}") from error
+    return parse_config(str(file), data)
 
 
 def parse_config(file: str, data: bytes) -> Config:

@@ -59,8 +59,7 @@ def config_path() -> Path | None:
 def chosen_context(name: str) -> Context | None:
     """The context of this name, or the current one; None: the node's own socket is meant. Raises NotFound and
     InvalidInput."""
-    path = config_path()
-    if not name and (path is None or not path.exists()):
+    if not name and _stored() is None:
         return None
     found = read_contexts()
     name = name or found.current_context
@@ -69,15 +68,21 @@ def chosen_context(name: str) -> Context | None:
 
 def read_contexts() -> Contexts:
     """The file; an empty one when there is none. Raises InvalidInput."""
-    path = config_path()
-    if path is None or not path.exists():
-        return Contexts()
     try:
-        return decode(Contexts, _parsed(path.read_bytes()) or {})
+        return decode(Contexts, _parsed(_stored() or b"{}") or {})
     except (ValueError, InvalidInput) as error:
         raise InvalidInput(
-            f"{path} cannot be read: {error}", cure="correct it, or remove it and begin anew"
+            f"{config_path()} cannot be read: {error}", cure="correct it, or remove it and begin anew"
         ) from error
+
+
+def _stored() -> bytes | None:
+    """None only when there is no file: one that cannot be read may name another cluster than this node's."""
+    path = config_path()
+    try:
+        return path.read_bytes() if path else None
+    except (FileNotFoundError, NotADirectoryError):
+        return None
 
 
 def _parsed(data: bytes) -> Any:

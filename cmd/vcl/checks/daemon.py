@@ -7,6 +7,7 @@ import shlex
 import stat
 from collections.abc import Iterator
 
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.quantity import human_bytes
 from vcl.checks.machine import Daemon, Finding, Level, Machine
 
@@ -30,7 +31,7 @@ def daemon(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
 def socket_rights(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     """Whoever may open the socket rules the cluster."""
     path = machine.path(vcld.socket)
-    if not path.exists():
+    if not is_there(path):
         return
     mode = stat.S_IMODE(path.stat().st_mode)
     if mode & stat.S_IWOTH:

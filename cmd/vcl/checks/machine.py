@@ -14,6 +14,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from reconciler.adapters.host.files import is_there
 from reconciler.adapters.host.selinux import type_of
 from vcl.host import here
 
@@ -171,7 +172,7 @@ class Machine:
         return self.exists("/run/systemd/system")
 
     def exists(self, name: str) -> bool:
-        return self.path(name).exists()
+        return is_there(self.path(name))
 
     def text(self, name: str) -> str | None:
         """A file's text, None when it cannot be read."""

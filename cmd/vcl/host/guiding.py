@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.errors import InvalidInput
 from reconciler.resources.kinds import valid_name
 from vcl.host import here
@@ -25,7 +26,7 @@ seen what will be; Ctrl-C ends it.
 
 def wanted(asked: Asked, files: NodeFiles) -> bool:
     """Whether there is somebody to ask, and something to be asked."""
-    return not asked.nodes and not files.config.exists() and sys.stdin.isatty() and sys.stderr.isatty()
+    return not asked.nodes and not is_there(files.config) and sys.stdin.isatty() and sys.stderr.isatty()
 
 
 def guide(asked: Asked, files: NodeFiles) -> Asked | None:

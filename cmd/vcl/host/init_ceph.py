@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from reconciler.adapters.ceph.monitors import AccessDenied, Monitors, keyring_of
 from reconciler.adapters.ceph.setup import Wanted, from_nothing, keyring, plan
+from reconciler.adapters.host.files import is_there
 from reconciler.adapters.store.rados import Place, RadosStore
 from reconciler.adapters.store.rados.probe import rights
 from reconciler.ports.store import Store
@@ -54,7 +55,7 @@ def keyrings(ceph: CephAsked) -> dict[str, str]:
     found = {}
     for user in (ceph.user, ceph.qemu_user):
         path = Path(keyring_of(ceph.conf, user))
-        if path.exists():
+        if is_there(path):
             found[user] = path.read_text(encoding="utf-8")
     return found
 
@@ -104,7 +105,7 @@ def _wanted(ceph: CephAsked) -> Wanted:
 
 def _keyring_file(ceph: CephAsked, admin: Monitors, user: str, hand: Hand) -> None:
     path = Path(keyring_of(ceph.conf, user))
-    if hand.dry and not path.exists():
+    if hand.dry and not is_there(path):
         hand.did(str(path))
         return
     text = keyring(admin, user)
@@ -113,7 +114,7 @@ def _keyring_file(ceph: CephAsked, admin: Monitors, user: str, hand: Hand) -> No
             f"{path} has another key than Ceph has for client.{user}",
             cure=f"move the file away, and run this again; or look at `ceph auth get client.{user}`",
         )
-    if path.exists():
+    if is_there(path):
         hand.kept(str(path))
         return
     try:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from reconciler.adapters.ceph.bindings import require_rados
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.errors import InvalidInput
 from vcl.host import here
 from vcl.host.init_plan import SQLITE, InitPlan
@@ -77,15 +78,15 @@ def _require_fit(plan: InitPlan, known: Known) -> None:
 
     members = seated(known, plan.cluster, plan.seats)
     others = sorted(set(known.members) - {plan.this})
-    if others and not plan.files.secret.exists():
+    if others and not is_there(plan.files.secret):
         raise InvalidInput(
             f"the cluster '{plan.cluster}' is there already, with {', '.join(others)}, and this host does "
             f"not have its secret ({plan.files.secret})",
             cure="run this on the node on which the cluster was made; to bring this host in, name it there "
             "with --node, copy its bundle here and run `vcl join`",
         )
-    unsigned = [s.name for s in plan.seats if s.name != plan.this and not plan.files.bundle(s.name).exists()]
-    if plan.tls and unsigned and plan.files.ca.exists() and not plan.files.ca_key.exists():
+    unsigned = [s.name for s in plan.seats if s.name != plan.this and not is_there(plan.files.bundle(s.name))]
+    if plan.tls and unsigned and is_there(plan.files.ca) and not is_there(plan.files.ca_key):
         raise InvalidInput(
             f"{plan.files.ca_key} is not on this host, and signs the certificate of {', '.join(unsigned)}",
             cure="run this on the node on which the cluster was made, or bring the file here from your copy",
@@ -119,19 +120,19 @@ def _make_secrets(plan: InitPlan, hand: Hand) -> None:
     from reconciler.adapters.membership.trust.pki import make_ca, make_node_certificate
 
     files = plan.files
-    if files.secret.exists():
+    if is_there(files.secret):
         hand.kept(f"{files.secret}")
     else:
         hand.put(files.secret, f"{secrets.token_hex(32)}\n".encode(), SECRET_MODE)
     if not plan.tls:
         return
-    authority_needed = not (files.ca.exists() and files.certificate.exists() and files.key.exists())
-    signs = files.ca_key.exists() or not files.ca.exists()
+    authority_needed = not (is_there(files.ca) and is_there(files.certificate) and is_there(files.key))
+    signs = is_there(files.ca_key) or not is_there(files.ca)
     for path, what in (
         (files.ca, " and ca.key: the cluster's own authority" if signs else ""),
         (files.certificate, " and node.key"),
     ):
-        (hand.kept if path.exists() else hand.did)(f"{path}{what}")
+        (hand.kept if is_there(path) else hand.did)(f"{path}{what}")
     if authority_needed and not hand.dry:
         make_ca(files.directory, plan.cluster)
         make_node_certificate(files.directory, plan.this, [plan.address], into=files.directory)
@@ -170,7 +171,7 @@ def _write_config(plan: InitPlan, said: Mapping[str, Any], hand: Hand) -> None:
 def _make_bundle(plan: InitPlan, seat: Seat, founded: Founded, hand: Hand) -> Path:
     """The bundle of another node, unless it is there."""
     path = plan.files.bundle(seat.name)
-    if path.exists():
+    if is_there(path):
         hand.kept(str(path))
         return path
     if hand.dry:

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from reconciler.adapters.ceph.bindings import require_rados
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.errors import HostFenced, InvalidInput
 from vcl.host import here
 from vcl.host.join_bundle import CA, CERTIFICATE, KEY, MESH_FILES, Bundle
@@ -83,8 +84,8 @@ def _require_room(bundle: Bundle, files: NodeFiles, hand: Hand, configured: bool
     if hand.force:
         return
     taken = [files.config] if configured is False else []
-    taken += [p for p, text in _mesh_files(bundle, files) if p.exists() and p.read_text("utf-8") != text]
-    if Path(_conf(bundle)).exists():
+    taken += [p for p, text in _mesh_files(bundle, files) if is_there(p) and p.read_text("utf-8") != text]
+    if is_there(Path(_conf(bundle))):
         taken += [path for user, path, text in _keyrings(bundle) if keys_differ(path, user, text)]
     if len(taken) == 1:
         raise differs(taken[0])
@@ -101,18 +102,18 @@ def _require_port(bundle: Bundle, files: NodeFiles) -> None:
     """Somebody else's port is found now, not in the daemon's log. On a node that is set up it is vcld's."""
     address = str(bundle.config["address"])
     problem = here.port_problem(address, bundle.port)
-    if problem and not files.key.exists() and not files.secret.exists():
+    if problem and not is_there(files.key) and not is_there(files.secret):
         raise InvalidInput(f"{problem}, and the mesh needs it", cure="stop that program: `ss -ltnp` names it")
 
 
 def _install(bundle: Bundle, files: NodeFiles, hand: Hand, configured: bool | None) -> None:
     conf = Path(_conf(bundle))
-    if conf.exists():
+    if is_there(conf):
         hand.kept(str(conf))
     else:
         hand.put(conf, bundle.ceph_conf.encode(), OPEN_MODE)
     for user, path, text in _keyrings(bundle):
-        hand.put(path, text.encode(), SECRET_MODE, same=path.exists() and not keys_differ(path, user, text))
+        hand.put(path, text.encode(), SECRET_MODE, same=is_there(path) and not keys_differ(path, user, text))
     for path, text in _mesh_files(bundle, files):
         mode = SECRET_MODE if path in (files.secret, files.key) else OPEN_MODE
         hand.put(path, text.encode(), mode)

@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.errors import InvalidInput
 from vcl.host.node_config import DIRECTORY, NAME
 
@@ -80,7 +81,7 @@ class Hand:
     def put(self, path: Path, data: bytes, mode: int, *, same: bool | None = None) -> None:
         """Make the file, or keep it when its content is the same (or `same` says so). Raises InvalidInput
         when it holds something else, OSError."""
-        if not path.exists():
+        if not is_there(path):
             self._write(path, data, mode)
             self.did(str(path))
             return

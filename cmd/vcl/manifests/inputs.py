@@ -6,11 +6,13 @@ directory agree on what a manifest is.
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.encodings import decode
 from reconciler.resources.errors import InvalidInput, VclError
 from reconciler.resources.manifesttext import MAX_BYTES, place
@@ -80,7 +82,7 @@ def read_inputs(names: Sequence[str], *, recursive: bool = False) -> Inputs:
 def _split(names: Sequence[str]) -> Iterator[str]:
     """`a.yaml,b.yaml` is two files, as in kubectl, unless there is one of that very name."""
     for name in names:
-        if "," in name and not Path(name).exists():
+        if "," in name and not os.path.exists(name):
             yield from filter(None, name.split(","))
         else:
             yield name
@@ -97,7 +99,7 @@ def _paths(name: str, *, recursive: bool) -> Iterator[str]:
     found = sorted(
         str(entry)
         for entry in path.glob(pattern)
-        if counts(entry.name) and _visible(entry, path) and entry.is_file()
+        if counts(entry.name) and _visible(entry, path) and is_there(entry) and entry.is_file()
     )
     if not found:
         raise InvalidInput(

@@ -8,6 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
+from reconciler.adapters.host.files import is_there
 from reconciler.planning.telling.ages import age
 from reconciler.planning.telling.lines import clean, render
 from reconciler.resources.errors import BackupError, NotFound, VclError
@@ -294,7 +295,7 @@ def serve(
       mount -o ro,norecovery /dev/nbd0p2 /mnt
     """
     path = Path(socket)
-    if path.exists():
+    if is_there(path):
         raise UsageError(f"{socket} is there already", cure="name a new file, or remove it")
     if not path.absolute().parent.is_dir():
         raise UsageError(f"{path.parent} is no directory", cure="create it first")

@@ -17,6 +17,7 @@ from urllib.parse import quote
 
 import typer
 
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.encodings import as_utf8, like
 from reconciler.resources.errors import InvalidInput, VclError
 from reconciler.resources.kinds import KindInfo
@@ -60,7 +61,7 @@ def run(
     try:
         code = _Edit(client=client, info=info, name=name, path=path, original=original, draft=draft).run()
     except VclError as error:
-        if draft.exists() and draft.read_bytes() not in (as_utf8(original), b""):
+        if is_there(draft) and draft.read_bytes() not in (as_utf8(original), b""):
             raise VclError(error.message, cure=_and_kept(error.cure, draft)) from error
         shutil.rmtree(folder, ignore_errors=True)
         raise

@@ -37,6 +37,18 @@ class Changed(Exception):
         self.kept = kept
 
 
+def is_there(path: Path) -> bool:
+    """Whether something has this name. Raises OSError when that cannot be known: `Path.exists` says no to an
+    I/O error or a closed directory, and what is taken for missing gets made anew."""
+    try:
+        path.stat()
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
+            raise
+        return False
+    return True
+
+
 def digest(data: bytes) -> str:
     """The digest by which files are compared (SHA-256, hexadecimal)."""
     return sha256(data).hexdigest()

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from reconciler.adapters.host.files import is_there
 from reconciler.domainxml.host import UefiFirmware
 
 log = logging.getLogger(__name__)
@@ -61,7 +62,7 @@ def variables_size(path: str | Path, form: str) -> int:
 
 def _installed(known: Iterable[tuple[str, str, str]]) -> Iterator[UefiFirmware]:
     for loader, template, form in known:
-        if Path(loader).exists():
+        if is_there(Path(loader)):
             with contextlib.suppress(OSError):
                 size = variables_size(template, form)
                 yield UefiFirmware(loader=loader, nvram_template=template, format=form, size=size)

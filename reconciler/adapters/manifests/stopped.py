@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from reconciler.adapters.host.blocking import Workers
-from reconciler.adapters.host.files import write_durably
+from reconciler.adapters.host.files import is_there, write_durably
 from reconciler.planning.manifests.marker import MARKER_FILE
 from reconciler.resources.encodings import decode
 from reconciler.resources.errors import ManifestDirectoryError
@@ -55,7 +55,7 @@ class StoppedFile:
         return frozenset(line for line in lines if line)
 
     def _write(self, names: Collection[str]) -> None:
-        if not (self._root / MARKER_FILE).exists():
+        if not is_there(self._root / MARKER_FILE):
             raise ManifestDirectoryError(f"{self._root} is not the manifest directory, or not mounted")
         text = _NOTE + "".join(f"{name}\n" for name in sorted(names))
         write_durably(self._path, text.encode(), mode=0o644)

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
 
+from reconciler.adapters.host.files import is_there
 from reconciler.adapters.membership.door import bind
 from reconciler.adapters.membership.trust.files import LEAST_BYTES, read_private
 from reconciler.adapters.membership.trust.tls import server_context
@@ -113,7 +114,7 @@ class ScrapePort:
 def load_token(path: Path) -> bytes:
     """The token, without white space around it. Raises InvalidInput with the cure."""
     make = f"make one with: (umask 077; openssl rand -hex 32 > {shlex.quote(str(path))})"
-    if not path.exists():
+    if not is_there(path):
         raise InvalidInput(f"{path}: the token for metrics does not exist", cure=make)
     token = read_private(path, "the token for metrics").strip()
     if len(token) < LEAST_BYTES:

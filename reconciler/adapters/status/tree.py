@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 
 import yaml
 
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.errors import ManifestDirectoryError
 from reconciler.resources.kinds import KINDS, Kind, info_for
 
@@ -72,7 +73,7 @@ class StatusTree:
     def _write(self, path: Path, document: Mapping[str, Any]) -> None:
         text = render(document).encode()
         digest = blake2b(text, digest_size=16).digest()
-        if self._written.get(path) == digest and path.exists():
+        if self._written.get(path) == digest and is_there(path):
             return
         temporary = path.with_name(f".{path.name}.tmp")
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from vcld.config import MeshTls, StoreType
-from vcld.config_file import parse_config
+from vcld.config import Config, MeshTls, StoreType
+from vcld.config_file import parse_config, read_config
 
 from reconciler.resources.errors import InvalidInput
 
@@ -66,3 +66,11 @@ def test_a_pool_without_the_section_of_its_type_is_refused() -> None:
     said = refusal(b"pools:\n  ceph: {type: rbd, directory: {path: /x}}\n")
     assert "pools.ceph.rbd: is required for type rbd, for example 'rbd: {pool: vms}'" in said
     assert "pools.ceph.directory: does not belong to type rbd" in said
+
+
+def test_only_a_host_without_the_file_runs_with_the_defaults(tmp_path, monkeypatch):
+    monkeypatch.setattr("vcld.config_file.DEFAULT_PATH", tmp_path / "vcl/vcld.yaml")
+    assert read_config(None) == Config()
+    (tmp_path / "vcl").symlink_to("x" * 300)  # an error that root gets too
+    with pytest.raises(InvalidInput, match="cannot read the configuration"):
+        read_config(None)

@@ -18,6 +18,7 @@ from reconciler.adapters.backups.vcl_restore import (
     restore,
 )
 from reconciler.adapters.disks.qemu_img import QemuImg
+from reconciler.adapters.host.files import is_there
 from reconciler.resources.errors import DiskError
 from reconciler.resources.virtualmachine import DiskFormat
 
@@ -37,7 +38,7 @@ def to_file(backup: Backup, disk: str, files: Files, path: Path, tell: Tell) -> 
         with raw_file(str(path), size) as output:
             fill(output, 1.0)
         return
-    if path.exists():
+    if is_there(path):
         raise RestoreError(f"{path} is there already", "name a new file")
     if not shutil.which("qemu-img"):
         raise RestoreError(f"{path} takes qemu-img, which is not installed", "install it, or name a raw file")

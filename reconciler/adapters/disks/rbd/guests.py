@@ -20,7 +20,7 @@ import rados
 
 from reconciler.adapters.ceph.connecting import FENCE_SECONDS, IMPATIENCE
 from reconciler.adapters.disks.rbd.cluster import Cluster
-from reconciler.adapters.host.files import write_durably
+from reconciler.adapters.host.files import is_there, write_durably
 from reconciler.resources.errors import PoolUnavailable
 from reconciler.resources.images import SHOWN_CONF
 
@@ -102,7 +102,7 @@ def _show(text: bytes, target: Path) -> bool:
     directory = target.parent.resolve()
     if not all(each.stat().st_mode & stat.S_IXOTH for each in (directory, *directory.parents)):
         return False
-    if target.is_symlink() or (target.exists() and not target.read_bytes().startswith(_HEAD.encode())):
+    if target.is_symlink() or (is_there(target) and not target.read_bytes().startswith(_HEAD.encode())):
         return False
     _put(target, text)
     return True
@@ -124,7 +124,7 @@ def write_conf(source: str, target: Path, user: str) -> None:
 
 def _put(target: Path, text: bytes) -> None:
     """Have the file say this, and QEMU's own user read it, whatever the umask: it holds no key."""
-    if not target.exists() or target.read_bytes() != text:
+    if not is_there(target) or target.read_bytes() != text:
         write_durably(target, text, mode=0o644)
     if not target.stat().st_mode & stat.S_IROTH:
         target.chmod(0o644)

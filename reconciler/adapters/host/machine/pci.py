@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from pathlib import Path
 
+from reconciler.adapters.host.files import is_there
 from reconciler.planning.devices.judging import PciFacts
 
 SYS = Path("/sys")
@@ -25,7 +26,7 @@ _UP = 1
 def pci_devices(sys: Path = SYS) -> tuple[PciFacts, ...]:
     """Every function, bridges too; none on a machine without PCI. Raises OSError."""
     directory = sys / "bus/pci/devices"
-    if not directory.exists():
+    if not is_there(directory):
         return ()
     disks = _disks(sys / "class/block")
     return tuple(_facts(path, disks.get(path.name, ())) for path in sorted(directory.iterdir()))
@@ -52,9 +53,9 @@ def _facts(path: Path, disks: Iterable[str]) -> PciFacts:
 def _disks(directory: Path) -> Mapping[str, list[str]]:
     """By the device that each whole disk is behind."""
     found: dict[str, list[str]] = defaultdict(list)
-    for link in sorted(directory.iterdir()) if directory.exists() else ():
+    for link in sorted(directory.iterdir()) if is_there(directory) else ():
         behind = [part for part in link.resolve().parts if ADDRESS.fullmatch(part)]
-        if behind and not (link / "partition").exists():
+        if behind and not is_there(link / "partition"):
             found[behind[-1]].append(link.name)
     return found
 
@@ -83,7 +84,7 @@ def _target(link: Path) -> str | None:
 def device_name(vendor: str, device: str) -> str | None:
     """As the host's list of PCI ids has them; None where there is none, or they are not in it."""
     lists = (Path(path) for path in _IDS)
-    text = next((path.read_text(encoding="utf-8", errors="replace") for path in lists if path.exists()), "")
+    text = next((path.read_text(encoding="utf-8", errors="replace") for path in lists if is_there(path)), "")
     maker = re.search(rf"^{vendor}  (.+)\n((?:[\t#].*\n)*)", text, re.MULTILINE)
     if maker is None:
         return None

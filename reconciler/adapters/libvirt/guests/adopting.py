@@ -13,7 +13,7 @@ from pathlib import Path
 
 import libvirt
 
-from reconciler.adapters.host.files import sync_directory
+from reconciler.adapters.host.files import is_there, sync_directory
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.workers import Ticket
 from reconciler.adapters.libvirt.guests.looking.details import set_mark
@@ -149,7 +149,7 @@ def undefine_again(domain: libvirt.virDomain, ticket: Ticket) -> None:
 def give_back(connection: libvirt.virConnect, ticket: Ticket, name: str, uid: str, root: Path) -> None:
     """See Adopter. The copy goes last: a later call must not define a domain again that is gone by then."""
     kept = _kept(root, name, uid)
-    text = kept.read_text(encoding="utf-8") if kept.exists() else ""
+    text = kept.read_text(encoding="utf-8") if is_there(kept) else ""
     domain = by_name(connection, name)
     if text and (domain is None or not domain.isPersistent()):
         ticket.step()

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from reconciler.adapters.host import selinux
-from reconciler.adapters.host.files import sync_directory
+from reconciler.adapters.host.files import is_there, sync_directory
 from reconciler.adapters.libvirt.firmware import variables_size
 from reconciler.domainxml.building.build import GuestPaths
 from reconciler.domainxml.building.seed import SEED_LABEL
@@ -134,7 +134,7 @@ def _misnamed(variables: Path) -> bool:
 
 
 def _copy_once(origin: str, path: Path) -> None:
-    if not path.exists():
+    if not is_there(path):
         aside = path.with_name(f".{path.name}")
         shutil.copy(origin, aside)
         with aside.open("rb") as file:

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from reconciler.resources.errors import ControllerUnavailable
 
-_LASTING = "*/*.permall"
+_LASTING = ".permall"
 _KEPT = timedelta(days=30)
 """By age, not by number: each start that fails leaves one."""
 
@@ -31,7 +31,9 @@ class TpmFiles:
         """By their paths in the domain's directory. Raises ControllerUnavailable."""
         place = self.root / uid
         try:
-            return {str(path.relative_to(place)): path.read_bytes() for path in sorted(place.glob(_LASTING))}
+            # Not `glob`: it takes a directory that cannot be read for empty, and `write` would keep no copy.
+            files = [file for version in _inside(place) for file in _inside(version)]
+            return {str(f.relative_to(place)): f.read_bytes() for f in files if f.suffix == _LASTING}
         except OSError as error:
             raise _unusable(error) from error
 
@@ -52,6 +54,13 @@ class TpmFiles:
                 aside.rename(place)
         except OSError as error:
             raise _unusable(error) from error
+
+
+def _inside(directory: Path) -> list[Path]:
+    try:
+        return sorted(directory.iterdir())
+    except (FileNotFoundError, NotADirectoryError):
+        return []
 
 
 def _keep(place: Path) -> None:

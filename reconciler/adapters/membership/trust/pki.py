@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from reconciler.adapters.host.files import Changed, create
+from reconciler.adapters.host.files import Changed, create, is_there
 from reconciler.resources.errors import InvalidInput, VclError
 from reconciler.resources.kinds import valid_name
 
@@ -88,19 +88,19 @@ def make_ca(directory: Path, cluster: str = "vcl") -> Pair:
     InvalidInput for a certificate without its key, VclError when openssl cannot make them.
     """
     pair = Pair(certificate=directory / CA_CERTIFICATE, key=directory / CA_KEY)
-    if pair.certificate.exists():
-        if pair.key.exists():
+    if is_there(pair.certificate):
+        if is_there(pair.key):
             return pair
         raise InvalidInput(
             f"{pair.certificate} is there without its key {pair.key.name}: a new authority would lock the "
             "existing nodes out",
             cure="run this on the node on which the cluster was made, or put the key back from a backup",
         )
-    key = pair.key.read_bytes() if pair.key.exists() else _new_key()
+    key = pair.key.read_bytes() if is_there(pair.key) else _new_key()
     until = datetime.now(UTC) + VALID
     with _workplace(key) as place:
         made = _sign(place, f"O = vcl\nCN = {cluster}", _AUTHORITY, until=until, signer=None)
-    if not pair.key.exists():
+    if not is_there(pair.key):
         _keep(pair.key, key, mode=0o600)
     _keep(pair.certificate, made, mode=0o644)
     return pair
@@ -119,24 +119,24 @@ def make_node_certificate(
     authority = Pair(certificate=directory / CA_CERTIFICATE, key=directory / CA_KEY)
     place = into if into is not None else directory / "nodes" / name
     pair = Pair(certificate=place / NODE_CERTIFICATE, key=place / NODE_KEY)
-    if pair.certificate.exists():
+    if is_there(pair.certificate):
         _check_existing(pair, name)
         return pair
     if not valid_name(name):
         raise InvalidInput(f"'{name}' cannot be a node's name", cure="use letters, digits, '-' and '.'")
-    if not (authority.certificate.exists() and authority.key.exists()):
+    if not (is_there(authority.certificate) and is_there(authority.key)):
         raise InvalidInput(
             f"{authority.certificate} and {authority.key} are needed for a certificate of node {name}",
             cure="run this on the node on which the cluster was made: its authority's key never leaves it",
         )
     place.mkdir(parents=True, exist_ok=True, mode=0o700)
-    key = pair.key.read_bytes() if pair.key.exists() else _new_key()
+    key = pair.key.read_bytes() if is_there(pair.key) else _new_key()
     names = [f"DNS:{name}", *(f"IP:{ip}" for ip in _ip_addresses(addresses))]
     until = min(datetime.now(UTC) + VALID, read_certificate(authority.certificate).valid_until)
     extensions = _NODE.format(names=", ".join(names))
     with _workplace(key) as work:
         made = _sign(work, f"CN = {name}", extensions, until=until, signer=authority)
-    if not pair.key.exists():
+    if not is_there(pair.key):
         _keep(pair.key, key, mode=0o600)
     _keep(pair.certificate, made, mode=0o644)
     return pair
@@ -160,7 +160,7 @@ def read_certificate(path: Path) -> Certificate:
 
 
 def _check_existing(pair: Pair, name: str) -> None:
-    if not pair.key.exists():
+    if not is_there(pair.key):
         raise InvalidInput(
             f"{pair.certificate} is there without its key {pair.key.name}",
             cure=f"put the key back, or remove {pair.certificate} to get a new one",

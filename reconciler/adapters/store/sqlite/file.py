@@ -16,6 +16,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
+from reconciler.adapters.host.files import is_there
 from reconciler.adapters.host.local_files import MOUNTS, require_local
 from reconciler.adapters.store.sqlite.errors import DAMAGED_CURE, is_busy, translate, translate_os
 from reconciler.resources.errors import StoreUnavailable
@@ -122,7 +123,7 @@ def _create(path: Path) -> None:
 
     Only a new file is opened here: closing any descriptor of an open database drops SQLite's locks on it.
     """
-    missing = [parent for parent in path.parents if not parent.exists()]
+    missing = [parent for parent in path.parents if not is_there(parent)]
     for directory in reversed(missing):
         directory.mkdir(mode=0o700, exist_ok=True)
         _sync(directory.parent)

@@ -1,6 +1,9 @@
 """What a host keeps of a TPM that the store's copy replaces."""
 
+import pytest
+
 from reconciler.adapters.libvirt.guests.tpms import TpmFiles
+from reconciler.resources.errors import ControllerUnavailable
 
 STATE = "tpm2/tpm2-00.permall"
 
@@ -11,3 +14,11 @@ def test_it_outlasts_the_starts_that_follow_and_goes_when_it_is_old(tmp_path):
         TpmFiles(root=tmp_path).write("u", {STATE: content})
     kept = [(each / STATE).read_bytes() for each in sorted(tmp_path.iterdir())]
     assert kept == [b"again", b"newer", b"stored"]
+
+
+def test_what_cannot_be_looked_at_is_not_replaced(tmp_path):
+    (tmp_path / "u").mkdir()
+    (tmp_path / "u/tpm2").symlink_to("x" * 300)  # an error that root gets too
+    with pytest.raises(ControllerUnavailable, match="tpm2: File name too long"):
+        TpmFiles(root=tmp_path).write("u", {STATE: b"stored"})
+    assert (tmp_path / "u/tpm2").is_symlink()
