@@ -84,9 +84,9 @@ def main() -> None:
     ports = {name: listener.getsockname()[1] for name, listener in listeners.items()}
     for listener in listeners.values():
         listener.close()
+    fork = multiprocessing.get_context("fork")
     processes = [
-        multiprocessing.Process(target=lambda name=name: asyncio.run(live(name, ports, certificates)))
-        for name in NODES
+        fork.Process(target=lambda name=name: asyncio.run(live(name, ports, certificates))) for name in NODES
     ]
     for process in processes:
         process.start()

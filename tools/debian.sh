@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs a command on another release of Debian, with that one's Python, libvirt, QEMU and Ceph. As root.
+# Runs a command on another release of Debian, with that one's libvirt, QEMU and Ceph. As root.
 #
 #   tools/debian.sh trixie make test
 #
@@ -30,6 +30,17 @@ fi
 for file in /etc/hosts /etc/resolv.conf /etc/ssl/certs/ca-certificates.crt; do cp "$file" "$root$file"; done
 printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
 
+# A Python that is not this distribution's goes along: the other release may have none that is new enough.
+PYTHON=$(tools/python.sh)
+prefix=${PYTHON%/bin/*}
+if [ "$prefix" = /usr ]; then
+  unset PYTHON
+else
+  export PYTHON
+  mkdir -p "$root$prefix"
+  mount --bind -o ro "$prefix" "$root$prefix"
+fi
+
 # What git ignores there (.venv, build) stays for the next time.
 git init -q "$root/src"
 git -C "$root/src" fetch -q "$PWD" HEAD
@@ -39,7 +50,7 @@ git diff --binary HEAD | git -C "$root/src" apply --allow-empty
 git ls-files -z --others --exclude-standard | xargs -0r cp --parents -t "$root/src"
 
 # Not chroot: the lab enters mount namespaces, and would find this machine's root there.
-mount --bind "$root" "$root"
+mount --rbind "$root" "$root"
 mount -t proc proc "$root/proc"
 mount -t tmpfs run "$root/run"
 mkdir "$root/run/lock"

@@ -13,11 +13,12 @@ LOG=build/install.log
 
 list() { # every package, by distribution and by what needs it
   cat <<'END'
-debian demo   python3 python3-pip python3-libvirt libvirt-daemon-system libvirt-daemon-driver-qemu
+debian demo   python3-pip python3-libvirt libvirt-daemon-system libvirt-daemon-driver-qemu
+debian demo   gcc libc6-dev pkg-config libvirt-dev
 debian demo   qemu-system-x86 qemu-utils busybox-static zstd xorriso
 debian lab    ceph-common ceph-mon ceph-osd ceph-mgr python3-rados python3-rbd qemu-block-extra
-debian lab    util-linux iproute2 nftables openssl
-debian tests  chromium gcc ovmf cpio libxml2-utils nut-server nut-client systemd xfsprogs python3-cryptography spin debootstrap
+debian lab    dpkg-dev librados-dev librbd-dev util-linux iproute2 nftables openssl
+debian tests  chromium ovmf cpio libxml2-utils nut-server nut-client systemd xfsprogs spin debootstrap
 debian tests  swtpm swtpm-tools
 
 gentoo demo   dev-lang/python dev-python/pip dev-python/libvirt-python app-emulation/libvirt
@@ -38,7 +39,7 @@ arch demo     python python-pip libvirt-python libvirt qemu-base qemu-img busybo
 arch lab      ceph qemu-block-rbd nftables iproute2 openssl
 arch tests    chromium gcc edk2-ovmf cpio nut xfsprogs swtpm
 
-programs demo   python3 pip3 libvirtd virsh qemu-system-x86_64 qemu-img busybox xorriso
+programs demo   libvirtd virsh qemu-system-x86_64 qemu-img busybox xorriso
 programs lab    ceph ceph-mon ceph-osd ceph-mgr ip nft openssl
 programs tests  cc cpio upsc mkfs.xfs
 END
@@ -106,8 +107,8 @@ next=", then one more until it runs"
 mark=.venv/.ready
 case ${1:-tests} in
   demo) uses="demo" minutes=2 ;;
-  lab) uses="demo lab" minutes=3 ;;
-  tests) uses="demo lab tests" minutes=3 next="" mark=.venv/.ready-tests ;;
+  lab) uses="demo lab" minutes=4 ;;
+  tests) uses="demo lab tests" minutes=4 next="" mark=.venv/.ready-tests ;;
   *) refuse "there is nothing to install for '$1'; there are demo, lab and tests" ;;
 esac
 
@@ -125,6 +126,7 @@ else
   fi
 fi
 
+python=$(tools/python.sh)
 [ -n "$missing" ] || minutes=0
 newer "$mark" || minutes=$((minutes + 1))
 [ "$minutes" = 0 ] || echo "installing what is missing here, once: about $minutes min$next"
@@ -148,10 +150,7 @@ promtool() {
 }
 case $uses in *tests) [ -x build/promtool ] || ! command -v dpkg-deb >/dev/null || run "promtool" promtool ;; esac
 
-# rados, rbd and libvirt come from the distribution, built for its own Python: the environment must see them. It sees
-# that Python's pip as well, and needs none of its own.
-python=/usr/bin/python3
-[ -x "$python" ] || python=python3
+# The environment sees the packages of its Python: pip, and with the distribution's the bindings of libvirt and Ceph.
 wanted=$("$python" -c 'import sys; print(*sys.version_info[:2])')
 have=$(.venv/bin/python -c 'import sys, pip; print(*sys.version_info[:2])' 2>/dev/null || true)
 here=$(pwd -P)
@@ -162,9 +161,12 @@ if [ "$wanted" != "$have" ] || [ "$made_for" != "$here" ]; then
   printf '%s\n' "$here" >.venv/.made-for
 fi
 if ! newer "$mark"; then
-  others=""
-  case $uses in *tests) others=$(.venv/bin/python tools/requirements.py dev) ;; esac
-  # shellcheck disable=SC2086 # a list of words
-  run "Python packages, into .venv" .venv/bin/python -m pip install --disable-pip-version-check -e . $others
+  case $uses in *tests) set -- '.[encryption]' --group dev ;; *) set -- . ;; esac
+  run "Python packages, into .venv" .venv/bin/python -m pip install --disable-pip-version-check -e "$@"
   touch .venv/.ready "$mark"
+fi
+if [ "$uses" != demo ] && ! .venv/bin/python -c 'import rados, rbd' 2>/dev/null; then
+  command -v apt-get >/dev/null 2>&1 ||
+    refuse "$python does not have Ceph's bindings: install Ceph for it, or name the Python that has them in PYTHON"
+  run "Ceph's bindings for this Python, from Ceph's source: about 2 min" tools/ceph_bindings.sh .venv
 fi

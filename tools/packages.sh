@@ -3,15 +3,15 @@
 #
 #   tools/packages.sh [DIRECTORY]    default: dist
 #
-# The last is for the distribution and the Python of this machine. What pyproject.toml lists comes from PyPI, into an
-# environment of its own: the distributions' are too old. Only the bindings of libvirt and Ceph are theirs, since they
-# have to fit their libraries.
+# The last is for the distribution of this machine, and for the Python that tools/python.sh finds. What pyproject.toml
+# lists comes from PyPI, into an environment of its own: the distributions' are too old. Ceph's bindings are built into
+# it, unless that Python is the distribution's.
 set -eu
 umask 022
 cd "$(dirname "$0")/.."
 unset PYTHONPATH # pip would take a checkout that is in it for installed
 into=${1:-dist}
-python=/usr/bin/python3
+python=$(tools/python.sh)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
@@ -29,20 +29,26 @@ ask() { # EXPRESSION: of Python, where p is what pyproject.toml says of the proj
   "$python" -c "import sys, tomllib; p = tomllib.load(open('pyproject.toml', 'rb'))['project']; print($1)"
 }
 
-sdist_and_wheel() {
-  "$python" -m venv --without-pip "$work/build"
-  pip "$work/build" install build 'setuptools>=77'
-  "$work/build/bin/python" -m build --no-isolation --outdir "$into" . >"$work/log" 2>&1 || {
+quietly() { # COMMAND...: what it says is shown if it fails
+  "$@" >"$work/log" 2>&1 || {
     cat "$work/log" >&2
     return 1
   }
 }
 
+sdist_and_wheel() {
+  "$python" -m venv --without-pip "$work/build"
+  pip "$work/build" install build 'setuptools>=84'
+  quietly "$work/build/bin/python" -m build --no-isolation --outdir "$into" .
+}
+
 make_environment() {
   "$python" -m venv --without-pip "$environment"
-  ask "'\n'.join(each for each in p['dependencies'] if not each.startswith('libvirt-python'))" >"$work/needed"
-  pip "$environment" install --no-compile -r "$work/needed"
-  pip "$environment" install --no-compile --no-deps "$into/vcl-$version-py3-none-any.whl"
+  pip "$environment" install --no-compile "$into/vcl-$version-py3-none-any.whl[encryption]"
+  case $python in
+    /usr/bin/*) of_python=" python3 (>= $series), python3 (<< 3.$((${series#*.} + 1)))," ;;
+    *) of_python="" && quietly tools/ceph_bindings.sh "$environment" ;;
+  esac
 }
 
 add_what_vcl_says() { # the manual pages and the completions
@@ -58,12 +64,12 @@ add_what_vcl_says() { # the manual pages and the completions
   "$environment/bin/vcl" completion fish >"$share/fish/vendor_completions.d/vcl.fish"
 }
 
-relocate_environment() { # to where the package has it; it sees the distribution's packages from now on
+relocate_environment() { # to where the package has it; it sees its Python's packages from now on
   find "$environment" -name __pycache__ -prune -exec rm -r {} +
   find "$environment/bin" -type f ! -name 'vcl*' -delete
   rm -r "$environment/include" "$environment"/lib/python*/site-packages/vcl-*.dist-info/direct_url.json
   sed -i '1s|.*|#!/usr/lib/vcl/bin/python|' "$environment"/bin/vcl*
-  printf 'home = /usr/bin\ninclude-system-site-packages = true\n' >"$environment/pyvenv.cfg"
+  printf 'home = %s\ninclude-system-site-packages = true\n' "${python%/*}" >"$environment/pyvenv.cfg"
   mkdir "$root/usr/bin"
   ln -s ../lib/vcl/bin/vcl ../lib/vcl/bin/vcld ../lib/vcl/bin/vcl-restore "$root/usr/bin"
 }
@@ -82,16 +88,19 @@ debian_package() {
   architecture=$(dpkg --print-architecture)
   mkdir "$root/DEBIAN"
   (cd "$root" && find usr -type f -exec md5sum {} +) >"$work/md5sums"
-  sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@SIZE@/$(du -sk "$root" | cut -f 1)/" \
-    -e "s/@PYTHON@/$(ask "'%d.%d' % sys.version_info[:2]")/" \
-    -e "s/@NEXT_PYTHON@/$(ask "'%d.%d' % (sys.version_info[0], sys.version_info[1] + 1)")/" \
-    contrib/debian/control >"$root/DEBIAN/control"
+  for file in control preinst; do
+    sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@SIZE@/$(du -sk "$root" | cut -f 1)/" \
+      -e "s/@PYTHON@/$series/" -e "s/@OF_PYTHON@/$of_python/" -e "s|@INTERPRETER@|$python|" \
+      "contrib/debian/$file" >"$root/DEBIAN/$file"
+  done
+  chmod 755 "$root/DEBIAN/preinst"
   install -m 755 contrib/debian/postinst contrib/debian/prerm contrib/debian/postrm "$root/DEBIAN"
   install -m 644 "$work/md5sums" "$root/DEBIAN"
   dpkg-deb --root-owner-group -Zzstd --build "$root" "$into/vcl_${version}_$architecture.deb" >/dev/null
 }
 
 version=$(ask "p['version']")
+series=$(ask "'%d.%d' % sys.version_info[:2]")
 sdist_and_wheel
 if command -v dpkg-deb >/dev/null 2>&1; then
   make_environment

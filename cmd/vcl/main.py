@@ -13,12 +13,10 @@ os.environ["TYPER_USE_RICH"] = "0"  # rich costs 100 ms and more, and paints wha
 
 import typer
 
+from reconciler.adapters.commandline import command_of
 from reconciler.resources.errors import VclError
 from vcl.api.session import DEFAULT_SOCKET, Session, UsageError, complain
 from vcl.verbs.registry import EPILOG, VerbGroup
-
-# typer brings its own copy of click since 0.28: reach the base of its errors without naming the copy.
-_CLICK_ERROR: type[Exception] = typer.BadParameter.__mro__[2]
 
 FLAGS = frozenset(
     {
@@ -80,10 +78,10 @@ def _run(argv: list[str]) -> int:
     except VclError as error:
         complain(error)
         return failed
-    except _CLICK_ERROR as error:
+    except typer.TyperException as error:
         print(f"error: {_usage(error)}", file=sys.stderr)
         return failed
-    except (KeyboardInterrupt, typer.Abort):
+    except KeyboardInterrupt, typer.Abort:
         return 130
 
 
@@ -158,15 +156,15 @@ def _group() -> VerbGroup:
     def root() -> None:
         pass
 
-    group = typer.main.get_command(app)
+    group = command_of(app)
     assert isinstance(group, VerbGroup)
     return group
 
 
-def _usage(error: Exception) -> str:
+def _usage(error: typer.TyperException) -> str:
     context = getattr(error, "ctx", None)
     command = context.command_path if context else "vcl"
-    message = error.format_message() if hasattr(error, "format_message") else str(error)
+    message = error.format_message()
     return f"{message.rstrip('.').replace(chr(10), ' ')}; see '{command} --help'"
 
 
@@ -176,7 +174,7 @@ def _drop_stdout() -> None:
         nothing = os.open(os.devnull, os.O_WRONLY)
         os.dup2(nothing, sys.stdout.fileno())
         os.close(nothing)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         sys.stdout = None  # a stdout without a descriptor: nothing to flush
 
 

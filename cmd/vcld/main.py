@@ -16,6 +16,7 @@ from typing import Annotated
 
 import typer
 
+from reconciler.adapters.commandline import command_of
 from reconciler.adapters.logs.handler import ClusterLogHandler
 from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.resources.errors import VclError
@@ -27,8 +28,7 @@ from vcld.storeless.power_alone import shut_down_here
 
 log = logging.getLogger(__name__)
 
-# typer 0.20 prints local variables in its tracebacks, and those may hold secrets.
-app = typer.Typer(add_completion=False, rich_markup_mode=None, pretty_exceptions_enable=False)
+app = typer.Typer(add_completion=False, rich_markup_mode=None)
 
 
 @app.command()
@@ -101,7 +101,7 @@ def main() -> None:
     faulthandler.enable()
     faulthandler.register(signal.SIGALRM, chain=True)
     try:
-        app()
+        command_of(app)()
     except SystemExit as end:
         atexit.register(_leave, int(end.code or 0))
         raise

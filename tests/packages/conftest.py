@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-PYTHON = "/usr/bin/python3"
+PYTHON = os.path.realpath(sys.executable)
 
 
 @pytest.fixture
 def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Path]:
     """Has pip install something into an environment; the directory of its programs. `alone`: without the
-    distribution's packages, which docs/install.md lets vcl see."""
+    packages of its Python, which docs/install.md lets vcl see."""
     monkeypatch.delenv("PYTHONPATH", raising=False)  # pip takes a checkout that is in it for installed
     place = tmp_path / "environment"
 

@@ -12,6 +12,7 @@ import os
 import platform
 import shutil
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,6 +21,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = os.environ.get("VCL_PACKAGES", "")
+PYTHON = Path(sys.executable).resolve()
 OWN = ("--mount", "--pid", "--fork", "--kill-child")
 BOOT = """
 set -eu
@@ -97,7 +99,7 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     if PACKAGES:
         return Path(PACKAGES).resolve()
     place = tmp_path_factory.mktemp("packages")
-    subprocess.run([ROOT / "tools/packages.sh", place], check=True, timeout=600)
+    subprocess.run([ROOT / "tools/packages.sh", place], check=True, timeout=1000)
     return place
 
 
@@ -114,6 +116,8 @@ def system(packages: Path, tmp_path: Path) -> Iterator[Path]:
     try:
         for command in (debootstrap, ["sh", "-euc", DEPENDENCIES, "sh", made, deb]):
             subprocess.run(["unshare", *OWN, *command], check=True, timeout=1200)
+        if (prefix := PYTHON.parents[1]) != Path("/usr"):
+            shutil.copytree(prefix, made / prefix.relative_to("/"), symlinks=True, dirs_exist_ok=True)
         yield made
     finally:
         shutil.rmtree(made)
@@ -168,7 +172,17 @@ def test_guests_run_on_while_the_package_is_upgraded_removed_and_purged(host: Ho
     host.until("virtualmachine/web created", *as_member, "vcl", "apply", "-f", "-", text=VM)
     host.run("vcl", "wait", "vm/web", "--for=condition=Ready", "--timeout=120s")
     host.run("vcl", "doctor")
+    if not PACKAGES:  # a Debian that is made for it has no Ceph, which the package only recommends
+        host.run("/usr/lib/vcl/bin/python", "-c", "import rados, rbd, cryptography")
     guest, vcld = host.guest, host.vcld
+
+    if PYTHON.parent != Path("/usr/bin"):  # else apt sees to it
+        host.run("mv", str(PYTHON), "/away")
+        refused = host.run("sh", "-c", "dpkg -i /newer.deb 2>&1", check=False)
+        assert f"at {PYTHON}; install that there first" in refused
+        host.run("mv", "/away", str(PYTHON))
+        assert host.run("dpkg-query", "-W", "-f", "${db:Status-Status}", "vcl") == "installed"
+        assert host.vcld == vcld
 
     host.apt("install", "/newer.deb")
     assert host.vcld not in ("0", vcld)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -14,11 +15,14 @@ WRITES_DOWN = '#!/bin/sh\necho "$@"\ncase "$*" in *" install "*) exit 1 ;; esac\
 LEFT_OUT = {"demo": {"ceph-mon", "python3-rados", "nut-server", "systemd"}, "lab": {"nut-server", "systemd"}}
 
 
-def install(place: Path, use: str, **programs: str) -> subprocess.CompletedProcess[str]:
+def install(
+    place: Path, use: str, python: str = sys.executable, **programs: str
+) -> subprocess.CompletedProcess[str]:
     """Run a copy of the script where there are these programs, and the few that it cannot do without."""
     (place / "tools").mkdir()
     (place / "bin").mkdir()
-    shutil.copy(ROOT / "tools/install.sh", place / "tools")
+    for name in ("tools/install.sh", "tools/python.sh", ".python-version"):
+        shutil.copy(ROOT / name, place / name)
     for name in ("cat", "dirname", "env", "grep", "id", "mkdir", "rm", "sh", "tail", "tee", "touch"):
         (place / "bin" / name).symlink_to(shutil.which(name) or name)
     for name, text in {**programs, "sudo": '#!/bin/sh\nexec "$@"\n'}.items():
@@ -27,7 +31,7 @@ def install(place: Path, use: str, **programs: str) -> subprocess.CompletedProce
     return subprocess.run(
         ["sh", "tools/install.sh", use],
         cwd=place,
-        env={"PATH": str(place / "bin")},
+        env={"PATH": str(place / "bin"), "PYTHON": python},
         capture_output=True,
         text=True,
         check=False,
@@ -52,6 +56,12 @@ def test_elsewhere_the_packages_are_listed(tmp_path: Path) -> None:
         assert listed in done.stderr
     assert "ceph" not in done.stderr
     assert "error: not found here: " in done.stderr
+
+
+def test_without_a_python_that_is_new_enough_nothing_is_installed(tmp_path: Path) -> None:
+    done = install(tmp_path, "demo", "old", old=SAYS_NOTHING, apt_get=WRITES_DOWN, dpkg_query=SAYS_NOTHING)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "error: vcl needs Python 3.14 or newer, and that is none of: old\n" in done.stderr
 
 
 def test_an_unknown_use_is_refused(tmp_path: Path) -> None:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import platform
-import sys
 from collections.abc import Iterator
+from importlib.util import find_spec
 
 from vcl.checks.machine import Daemon, Finding, Level, Machine
 
-OLDEST_PYTHON = (3, 11)
 FEW_FILES = 4096
 FEW_WATCHES = 8192
 FEW_INSTANCES = 64
@@ -16,15 +15,15 @@ CLOCK_SERVICES = ("chronyd", "ntpd", "systemd-timesyncd", "systemd-timesyn", "op
 
 
 def python(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
-    """Python is new enough."""
-    if sys.version_info[:2] >= OLDEST_PYTHON:
+    """Python has zstd, which one that is built without its library lacks."""
+    if find_spec("_zstd"):
         yield Finding(check="python", level=Level.OK, message=f"Python {platform.python_version()}")
     else:
         yield Finding(
             check="python",
             level=Level.FAIL,
-            message=f"Python {platform.python_version()} is too old",
-            cure="install Python 3.11 or newer, and make the virtual environment with it",
+            message=f"Python {platform.python_version()} has no zstd, and vcld does not start without",
+            cure="install zstd's development files (libzstd-dev), and build that Python again",
         )
 
 

@@ -12,6 +12,8 @@ from typing import Any
 import typer
 from typer.core import TyperGroup
 
+from reconciler.adapters.commandline import command_of
+
 EPILOG = (
     "Every verb also takes --socket PATH (or VCL_SOCKET), --context NAME (or VCL_CONTEXT) and "
     "--request-timeout DURATION."
@@ -121,7 +123,7 @@ def load(verb: Verb) -> Any:
         app = typer.Typer(add_completion=False, rich_markup_mode=None)
         settings = {"ignore_unknown_options": True, "help_option_names": []} if verb in HIDDEN else None
         app.command(verb.name, epilog=EPILOG, context_settings=settings, hidden=verb in HIDDEN)(module.run)
-    command = typer.main.get_command(app)
+    command = command_of(app)
     command.name = verb.name
     return command
 

@@ -16,5 +16,6 @@ def require_rados(*, images: bool = False) -> None:
             raise InvalidInput(
                 f"Python's binding for Ceph, {binding}, cannot be loaded: {error}",
                 cure=f"install python3-{binding} (Debian; elsewhere it comes with ceph) for vcl's Python, "
-                "and make vcl's environment with `/usr/bin/python3 -m venv --system-site-packages`",
+                "and make vcl's environment with --system-site-packages; for a Python that is not the "
+                "distribution's, tools/ceph_bindings.sh builds it",
             ) from error

@@ -85,7 +85,7 @@ class MonCommands:
         future = asyncio.get_running_loop().run_in_executor(self._pool, self._with_cluster, work)
         try:
             async with asyncio.timeout(timeout):
-                await asyncio.wait({future})  # not `shield`, which logs a late error from Python 3.14 on
+                await asyncio.wait({future})  # not `shield`, which logs a late error
             return future.result()
         except BaseException as error:
             future.add_done_callback(_forget)

@@ -35,7 +35,7 @@ class Workers:
         stop = threading.Event()
         future = asyncio.get_running_loop().run_in_executor(self._pool, work, stop)
         try:
-            await asyncio.wait({future})  # not `shield`, which logs a late error from Python 3.14 on
+            await asyncio.wait({future})  # not `shield`, which logs a late error
             return future.result()
         except asyncio.CancelledError:
             stop.set()

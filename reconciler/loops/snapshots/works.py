@@ -94,7 +94,7 @@ class Works:
 
         task = busy.task = asyncio.create_task(finish(), name=f"{verb} {thing} of {vm}")
         busy.task.add_done_callback(lambda task: task.cancelled() or task.exception())
-        await asyncio.wait({task})  # from Python 3.14 on, `shield` logs what fails after its caller has left
+        await asyncio.wait({task})  # `shield` logs what fails after its caller has left
         return task.result()
 
     def cancel(self, vm: str) -> Work | None:

@@ -72,7 +72,7 @@ class Call(asyncio.TimerHandle):
 class NodeTask(asyncio.Task[Any]):
     """A task whose hash is its number: sets of tasks then have the same order in every run."""
 
-    def __init__(self, coro: Generator[Any, None, Any] | Coroutine[Any, Any, Any], **options: Any) -> None:
+    def __init__(self, coro: Coroutine[Any, Any, Any], **options: Any) -> None:
         self.serial: int = next(options["loop"].serials)
         super().__init__(coro, **options)
 
@@ -157,12 +157,13 @@ class NodeLoop(asyncio.BaseEventLoop):
 
     def create_task(
         self,
-        coro: Generator[Any, None, Any] | Coroutine[Any, Any, Any],
+        coro: Coroutine[Any, Any, Any],
         *,
         name: object = None,
         context: contextvars.Context | None = None,
+        eager_start: bool | None = None,
     ) -> NodeTask:
-        """See asyncio."""
+        """See asyncio; no task starts eagerly."""
         task = NodeTask(coro, loop=self, name=str(name) if name is not None else "task", context=context)
         self._alive[task] = None
         task.add_done_callback(self._ended)
@@ -368,7 +369,7 @@ def nobody_running() -> Generator[None]:
     """No loop counts as running: the world is run from inside a test that may itself be a coroutine."""
     before = events._get_running_loop()
     with contextlib.ExitStack() as back:
-        # From Python 3.14 on a thread has one running task, whatever its loop.
+        # A thread has one running task, whatever its loop.
         if before is not None and (task := asyncio.current_task(before)) is not None:
             asyncio._leave_task(before, task)
             back.callback(asyncio._enter_task, before, task)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -49,8 +48,9 @@ def place(tmp_path: Path, image: Path) -> Iterator[Path]:
 
 
 def run(place: Path, *words: object) -> subprocess.CompletedProcess[str]:
-    """`vcl-restore PLACE WORDS`, with nothing but the standard library and the command zstd."""
-    command = [sys.executable, "-I", "-S", str(place / "vcl-restore"), str(place), *map(str, words)]
+    """`vcl-restore PLACE WORDS`, as on a rescue system: with the distribution's Python, however old, its
+    standard library and the command zstd."""
+    command = ["/usr/bin/python3", "-I", "-S", str(place / "vcl-restore"), str(place), *map(str, words)]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 

@@ -19,7 +19,7 @@ from vcl.main import as_flags, as_verb, split_globals
 
 from reconciler.resources.errors import VclError
 
-HEAVY = ("aiohttp", "jsonschema", "libvirt", "rich", "asyncio", "yaml", "http.client")
+HEAVY = ("aiohttp", "jsonschema", "libvirt", "rich", "asyncio", "yaml", "http.client", "pydantic")
 
 PROBE = """
 import sys

@@ -4,7 +4,7 @@ EAPI=8
 
 DISTUTILS_SINGLE_IMPL=1
 DISTUTILS_USE_PEP517=setuptools
-PYTHON_COMPAT=( python3_{12..14} )
+PYTHON_COMPAT=( python3_{14..15} )
 
 inherit distutils-r1 shell-completion systemd
 
@@ -21,14 +21,13 @@ RESTRICT="fetch"
 RDEPEND="
 	acct-group/vcl
 	$(python_gen_cond_dep '
-		>=dev-python/pyyaml-6.0[${PYTHON_USEDEP}]
-		>=dev-python/jsonschema-4.10[${PYTHON_USEDEP}]
-		>=dev-python/watchdog-2.2[${PYTHON_USEDEP}]
-		>=dev-python/typer-0.20[${PYTHON_USEDEP}]
-		<dev-python/typer-0.29[${PYTHON_USEDEP}]
-		>=dev-python/cronsim-2.5[${PYTHON_USEDEP}]
-		>=dev-python/aiohttp-3.14.1[${PYTHON_USEDEP}]
-		>=dev-python/zstandard-0.20[${PYTHON_USEDEP}]
+		>=dev-python/pyyaml-6.0.5[${PYTHON_USEDEP}]
+		>=dev-python/jsonschema-4.26[${PYTHON_USEDEP}]
+		>=dev-python/watchdog-7.1[${PYTHON_USEDEP}]
+		>=dev-python/typer-0.37.1[${PYTHON_USEDEP}]
+		<dev-python/typer-0.38[${PYTHON_USEDEP}]
+		>=dev-python/cronsim-2.6[${PYTHON_USEDEP}]
+		>=dev-python/aiohttp-3.14.5[${PYTHON_USEDEP}]
 		libvirt? ( >=dev-python/libvirt-python-9.0[${PYTHON_USEDEP}] )
 		ceph? ( sys-cluster/ceph[${PYTHON_USEDEP}] )
 	')

@@ -5,8 +5,7 @@ from __future__ import annotations
 
 import threading
 import zlib
-
-import zstandard
+from compression.zstd import CompressionParameter, compress
 
 from reconciler.adapters.backups.vcl_restore import LEADER, MAGIC, Plain, block_file
 from reconciler.ports.backups import BackupTarget
@@ -17,7 +16,11 @@ _MOST_NAMES = 100_000
 
 def part(text: bytes | bytearray, place: str, key: Plain, level: int = LEVEL) -> tuple[bytes, bytes]:
     """What a file holds of these bytes: the frame that zstd skips, and theirs."""
-    body = key.seal(zstandard.ZstdCompressor(level=level, write_checksum=True).compress(text), place)
+    options: dict[int, int] = {
+        CompressionParameter.compression_level: level,
+        CompressionParameter.checksum_flag: 1,
+    }
+    body = key.seal(compress(text, options=options), place)
     return LEADER.pack(MAGIC, 8, len(body), zlib.crc32(body)), body
 
 

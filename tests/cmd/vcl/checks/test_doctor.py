@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -80,6 +81,11 @@ def with_command(machine: Machine, name: str, ran: Ran | None) -> Machine:
 
 def test_a_machine_that_is_well_has_no_findings(well: Machine) -> None:
     assert bad(well) == []
+
+
+def test_a_python_without_zstd_is_found(well: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "_zstd", None)
+    assert bad(well) == [("python", Level.FAIL)]
 
 
 Change = Callable[[Machine], Machine]
