@@ -68,8 +68,9 @@ def chosen_context(name: str) -> Context | None:
 
 def read_contexts() -> Contexts:
     """The file; an empty one when there is none. Raises InvalidInput."""
+    data = _stored() or b"{}"
     try:
-        return decode(Contexts, _parsed(_stored() or b"{}") or {})
+        return decode(Contexts, _parsed(data) or {})
     except (ValueError, InvalidInput) as error:
         raise InvalidInput(
             f"{config_path()} cannot be read: {error}", cure="correct it, or remove it and begin anew"
@@ -81,8 +82,13 @@ def _stored() -> bytes | None:
     path = config_path()
     try:
         return path.read_bytes() if path else None
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
+    except OSError as error:
+        raise InvalidInput(
+            f"{path} cannot be read: {error.strerror}",
+            cure="check its rights, or name a daemon with --socket",
+        ) from error
 
 
 def _parsed(data: bytes) -> Any:

@@ -100,4 +100,4 @@ def test_what_cannot_work_is_not_kept(
 def test_contexts_that_cannot_be_looked_at_do_not_mean_this_node(home, capsys):
     (home / ".config").symlink_to("x" * 300)  # an error that root gets too
     assert main(["delete", "vm", "web"]) == 1
-    assert f"File name too long: {home}/.config/vcl/config.yaml" in capsys.readouterr().err
+    assert f"{home}/.config/vcl/config.yaml cannot be read: File name too long" in capsys.readouterr().err
