@@ -13,12 +13,10 @@ import typing
 from collections.abc import Callable, Mapping
 from enum import StrEnum
 from functools import cache, partial
-from typing import Any, TypeAlias, TypeVar, Union, cast
+from typing import Any, Union, cast
 
 from reconciler.resources.errors import InvalidInput
 from reconciler.resources.quantity import parse_bytes, parse_cpu
-
-T = TypeVar("T")
 
 _QUANTITIES: dict[str, Any] = {"bytes": parse_bytes, "cpu": parse_cpu}
 
@@ -61,14 +59,14 @@ def _fields(cls: Any) -> tuple[_Field, ...]:
     )
 
 
-def decode(cls: type[T], data: Mapping[str, Any], path: str = "") -> T:
+def decode[T](cls: type[T], data: Mapping[str, Any], path: str = "") -> T:
     """Build a `cls` from a mapping. Raises InvalidInput that names the path of what does not fit."""
     return cast(T, _decode_class(cls, data, (None, path) if path else None))
 
 
-_Where: TypeAlias = "tuple[Any, str] | None"
+type _Where = tuple[Any, str] | None
 """The way to a value: (the way to its parent, its own name). Put into words only when something is wrong."""
-_Decoder: TypeAlias = Callable[[Any, _Where], Any]
+type _Decoder = Callable[[Any, _Where], Any]
 
 
 def _words(where: _Where) -> str:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import lru_cache
 from ipaddress import ip_address
-from typing import TypeAlias, assert_never
+from typing import assert_never
 
 
 class FenceMethod(StrEnum):
@@ -127,9 +127,9 @@ class ConfirmedDown:
     machine_id: str = ""
 
 
-HostProof: TypeAlias = PoweredOff | WatchdogExpired | ConfirmedDown
+HostProof = PoweredOff | WatchdogExpired | ConfirmedDown
 """The whole host is down, and with it everything that ran on it."""
-Proof: TypeAlias = Blocklisted | HostProof
+Proof = Blocklisted | HostProof
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

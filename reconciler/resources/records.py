@@ -9,14 +9,12 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.resources.codec import decode, encode
 from reconciler.resources.infrastructure import ShutdownPolicy
 from reconciler.resources.migrations import ClaimMigration
 from reconciler.resources.virtualmachine import HostDevice, Toleration
-
-T = TypeVar("T")
 
 STORE_SCHEMA = 3
 """The schema version this program reads and writes (key `schema`). 2: a claim may name two nodes. 3: where
@@ -28,7 +26,7 @@ def dump(value: Any) -> bytes:
     return json.dumps(encode(value), sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()
 
 
-def load(cls: type[T], value: bytes) -> T:
+def load[T](cls: type[T], value: bytes) -> T:
     """The record that `dump` wrote. Raises InvalidInput (or ValueError when it is not JSON)."""
     return decode(cls, json.loads(value))
 

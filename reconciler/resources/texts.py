@@ -73,7 +73,7 @@ def read(items: Iterable[KeyValue]) -> tuple[Kept, ...]:
         name = named(item.key)
         try:
             said = decode(Replaced, json.loads(item.value.partition(b"\n")[0]))
-        except (InvalidInput, ValueError):
+        except InvalidInput, ValueError:
             continue
         if name is not None:
             kept = Kept(path=name[0], number=name[1], revision=item.revision, said=said, value=item.value)

@@ -7,7 +7,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar
 
 from reconciler.ports.controller import (
     Controller,
@@ -22,8 +21,6 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.transactions import KeyValue, Listing, Resolution, Txn, TxnResult, WatchResult
 from reconciler.sim.guests.lent import LentController, LentLifecycle
 
-T = TypeVar("T")
-
 
 @dataclass(slots=True)
 class Killpoint:
@@ -35,7 +32,7 @@ class Killpoint:
     what: str = ""
     reached: asyncio.Event = field(default_factory=asyncio.Event)
 
-    async def pass_through(self, what: str, call: Callable[[], Awaitable[T]]) -> T:
+    async def pass_through[T](self, what: str, call: Callable[[], Awaitable[T]]) -> T:
         """Do the call, or die at it."""
         if self.reached.is_set():
             await asyncio.Event().wait()
@@ -127,7 +124,7 @@ class KillLifecycle(LentLifecycle):
     async def destroy(self, name: str, *, uid: str, timeout: float) -> None:
         await self._do(f"destroy {name}", partial(super().destroy, name, uid=uid, timeout=timeout))
 
-    async def _do(self, what: str, call: Callable[[], Awaitable[T]]) -> T:
+    async def _do[T](self, what: str, call: Callable[[], Awaitable[T]]) -> T:
         async def counted() -> T:
             result = await call()
             self._calls.append(what)

@@ -10,7 +10,6 @@ import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from random import Random
-from typing import TypeAlias
 
 from reconciler.loops.store.views import Views
 from reconciler.planning.manifests.parsed import ParseFile
@@ -59,7 +58,7 @@ SETTLES_WITHIN = 20.0
 """The same, beyond the time that the best rank has to be fit before mastership is handed to it."""
 LAST_FALLS = 5.0
 """The same until what was late on the mesh at the end of the faults has counted as a fall."""
-PeopleFencer: TypeAlias = Callable[[NodePorts], Fencer]
+type PeopleFencer = Callable[[NodePorts], Fencer]
 LINES = 80
 """Lines of the log that are shown with a failure."""
 KINDS = {

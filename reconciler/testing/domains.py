@@ -10,15 +10,12 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
 from reconciler.ports.controller import ControllerContext, ResourceController
 from reconciler.resources.domains import ControllerEvent, Gone, Observed, StartRequest
 from reconciler.resources.errors import ControllerUnavailable
-
-T = TypeVar("T")
 
 CLUSTER = "7c0e5a52-0000-4000-8000-000000000001"
 NODE = "contract-node"
@@ -75,7 +72,7 @@ class Domains:
 
         return await self.eventually(proof)
 
-    async def eventually(self, ask: Callable[[], Awaitable[T | None]]) -> T:
+    async def eventually[T](self, ask: Callable[[], Awaitable[T | None]]) -> T:
         """Ask until there is an answer, for `patience` seconds."""
         deadline = time.monotonic() + self.patience
         while (answer := await ask()) is None:

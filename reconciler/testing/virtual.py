@@ -15,17 +15,15 @@ import asyncio
 import functools
 import inspect
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.sim.world import NodePorts, World
 
 LIMIT = 3_600.0
 """Virtual seconds after which a test counts as hanging."""
 
-_Class = TypeVar("_Class", bound=type)
 
-
-def on_virtual_time(cls: _Class) -> _Class:
+def on_virtual_time[Class: type](cls: Class) -> Class:
     """The same class; every `async def test_...` that it has or inherits now runs in a world."""
     for name in dir(cls):
         method = getattr(cls, name)

@@ -339,7 +339,7 @@ class PrivateCeph:
     def _daemon(self, name: str) -> Daemon | None:
         try:
             pid, started = (self.dir / f"{name}.pid").read_text().split()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         daemon = Daemon(name=name, pid=int(pid), started=started)
         return daemon if daemon.alive() else None

@@ -164,7 +164,7 @@ class PrivateLibvirtd:
         """The running libvirtd, or virtlogd; None when it does not run."""
         try:
             pid, started = (self.dir / f"{name}.pid").read_text().split()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         process = Process(pid=int(pid), started=started)
         return process if process.alive() else None

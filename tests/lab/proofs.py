@@ -243,7 +243,7 @@ class Proofs(Watched):
             return False
         try:
             self.nodes[homes[0]].host.run("virsh", "-q", "suspend", vm, timeout=STILL)
-        except (cluster.LabFailed, subprocess.TimeoutExpired):
+        except cluster.LabFailed, subprocess.TimeoutExpired:
             return False
         return True
 

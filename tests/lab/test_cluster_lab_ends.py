@@ -72,7 +72,7 @@ def _parent(pid: int) -> int:
     """0 when the process has just ended, as others on the machine may do at any time."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0
     return int(stat.rpartition(") ")[2].split()[1])
 

@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import typer
 
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from reconciler.adapters.backups.target import MountedTarget
     from reconciler.adapters.backups.vcl_restore import Backup, Plain
 
-T = TypeVar("T")
 Object = dict[str, Any]
 
 
@@ -51,7 +50,7 @@ def opened(ctx: typer.Context, target: str, directory: str, key: str) -> tuple[M
     return MountedTarget(Path(spec["directory"])), guarded(lambda: read_key(spec.get("keyFile") or ""))
 
 
-def guarded(work: Callable[[], T]) -> T:
+def guarded[T](work: Callable[[], T]) -> T:
     """With the errors of the program that lies in each target as ours."""
     from reconciler.adapters.backups.vcl_restore import RestoreError
 

@@ -81,5 +81,5 @@ def usable_config(machine: Machine) -> NodeConfig | None:
     """The configuration; `configuration` tells what is wrong with it."""
     try:
         return read_config(machine.path(machine.config))
-    except (VclError, OSError):
+    except VclError, OSError:
         return None

@@ -85,7 +85,7 @@ def run_command(command: Sequence[str]) -> Ran | None:
             check=False,
             env={**os.environ, "LC_ALL": "C"},
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     return Ran(code=done.returncode, text=done.stdout.decode("utf-8", "replace"))
 

@@ -43,7 +43,7 @@ def peers(machine: Machine, config: NodeConfig, diagnosis: Diagnosis) -> Iterato
     for name, value in sorted(diagnosis.members.items()):
         try:
             members[name] = load(Member, value)
-        except (InvalidInput, ValueError):
+        except InvalidInput, ValueError:
             continue
     mine = members.pop(me, None)
     for name, member in members.items():

@@ -39,6 +39,6 @@ def _resolved(host: str) -> list[str]:
     """Its addresses; none when it has none."""
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
     return [str(address[0]) for *_, address in found]

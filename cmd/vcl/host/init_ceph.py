@@ -7,7 +7,6 @@ import shlex
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
 
 from reconciler.adapters.ceph.monitors import AccessDenied, Monitors, keyring_of
 from reconciler.adapters.ceph.setup import Wanted, from_nothing, keyring, plan
@@ -19,8 +18,6 @@ from reconciler.resources.errors import HostFenced, InvalidInput, StoreUnavailab
 from vcl.api.session import warn
 from vcl.host.init_plan import CephAsked
 from vcl.host.node_files import SECRET_MODE, Hand, keys_differ
-
-T = TypeVar("T")
 
 PATIENCE = 60.0
 """Seconds that a new pool may take until it can be written to."""
@@ -60,7 +57,7 @@ def keyrings(ceph: CephAsked) -> dict[str, str]:
     return found
 
 
-def with_store(place: Place, work: Callable[[Store], Awaitable[T]]) -> T:
+def with_store[T](place: Place, work: Callable[[Store], Awaitable[T]]) -> T:
     """Do something with the store, made if it is not there. Raises StoreError and what `work` raises."""
 
     async def run() -> T:

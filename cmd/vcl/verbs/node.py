@@ -239,6 +239,6 @@ def _who() -> str:
     """user@host; the person behind sudo, if there is one."""
     try:
         user = os.environ.get("SUDO_USER") or getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         user = str(os.getuid())
     return f"{user}@{socket.gethostname()}"

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.adapters.backups.pruning import prune
 from reconciler.adapters.backups.target import MountedTarget
@@ -31,7 +31,6 @@ from reconciler.resources.codec import decode, encode
 from reconciler.resources.errors import BackupError, TargetUnavailable
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 LIST_SECONDS = 30.0
 
@@ -69,7 +68,7 @@ class ProcessRunner:
         """See BackupRunner."""
         await self._call(lambda place, key: prune(place, ids, key=key), None, target)
 
-    async def _call(
+    async def _call[T](
         self, work: Callable[[MountedTarget, Plain], T], timeout: float | None, target: BackupTargetSpec
     ) -> T:
         def opened() -> T:

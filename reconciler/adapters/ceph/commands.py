@@ -13,15 +13,13 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 import rados
 
 from reconciler.adapters.ceph.answers import values
 from reconciler.adapters.ceph.connecting import connect
 from reconciler.resources.errors import FenceFailed
-
-T = TypeVar("T")
 
 ANSWER = 5
 """Seconds for one attempt at a command; librados takes whole ones."""
@@ -77,7 +75,7 @@ class MonCommands:
                     break
         raise error or FenceFailed(f"Ceph's monitors did not answer `{prefix}` in time")
 
-    async def call(self, work: Callable[[Any], T], timeout: float) -> T:
+    async def call[T](self, work: Callable[[Any], T], timeout: float) -> T:
         """Run `work` with the connection on a thread, for `timeout` seconds at most; it may still be done
         then. Raises FenceFailed."""
         if self._closed:
@@ -99,7 +97,7 @@ class MonCommands:
         self._drop()
         self._pool.shutdown(wait=False)
 
-    def _with_cluster(self, work: Callable[[Any], T]) -> T:
+    def _with_cluster[T](self, work: Callable[[Any], T]) -> T:
         try:
             connection = self._take()
             try:

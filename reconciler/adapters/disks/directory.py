@@ -13,7 +13,7 @@ import shlex
 import threading
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import Any, TypeVar, assert_never
+from typing import Any, assert_never
 
 from reconciler.adapters.disks.file_output import FileOutput
 from reconciler.adapters.disks.file_snapshots import FileSnapshots
@@ -54,8 +54,6 @@ from reconciler.resources.images import (
 from reconciler.resources.quantity import format_bytes
 from reconciler.resources.snapshots import ImageSnapshot
 from reconciler.resources.virtualmachine import DiskFormat
-
-T = TypeVar("T")
 
 FILE_SECONDS = 60.0
 """For the short file operations of `create`."""
@@ -286,7 +284,7 @@ class DirectoryBackend:
                 cure="stop that first",
             )
 
-    async def _call(self, work: Callable[[], T], timeout: float | None = FILE_SECONDS) -> T:
+    async def _call[T](self, work: Callable[[], T], timeout: float | None = FILE_SECONDS) -> T:
         try:
             return await self._workers.call(work, timeout=timeout)
         except TimeoutError as error:
@@ -321,7 +319,7 @@ def require_reader(reader: BackupReader | None) -> BackupReader:
     return reader
 
 
-def with_file(path: str, ask: Callable[[int], T]) -> T:
+def with_file[T](path: str, ask: Callable[[int], T]) -> T:
     """What `ask` says of an open file. Raises ImageMissing, PoolUnavailable."""
     with storage_errors(path):
         try:

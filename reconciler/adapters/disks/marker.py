@@ -20,7 +20,7 @@ def mark_of(directory: str) -> str:
     """The id of the pool that a directory is, empty when it is none. Raises OSError."""
     try:
         opened = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return ""  # of a file that has been removed
     try:
         return _read(opened)

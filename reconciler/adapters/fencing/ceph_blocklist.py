@@ -11,7 +11,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.adapters.ceph.blocklist import YEARS, Entries, parse, wanted_entries
 from reconciler.adapters.ceph.commands import THREADS, MonCommands
@@ -32,8 +32,6 @@ _LOOK = 0.1
 """Seconds between looks whether an entry has come or gone."""
 _AT_ONCE = THREADS // 2
 """Images that are worked on; the other threads are for the monitors."""
-
-T = TypeVar("T")
 
 
 class CephBlocklistFencer:
@@ -232,7 +230,7 @@ class CephBlocklistFencer:
         found = await _of_each(self._images(order), lambda image: self._call_image(users, image, deadline))
         return {image: each.addresses for image, each in found.items()}
 
-    async def _call_image(
+    async def _call_image[T](
         self, work: Callable[[Any, RbdIdentity], T], image: RbdIdentity, deadline: float
     ) -> T:
         def guarded(cluster: Any) -> T:
@@ -247,7 +245,7 @@ class CephBlocklistFencer:
         return await self._commands.call(guarded, _left(deadline))
 
 
-async def _of_each(
+async def _of_each[T](
     images: Sequence[RbdIdentity], work: Callable[[RbdIdentity], Awaitable[T]]
 ) -> dict[RbdIdentity, T]:
     """Several at a time: all VMs of the host wait for the last one. The first failure ends the rest."""

@@ -25,7 +25,7 @@ class LastRunFile:
         """None when nothing is known: at the very first start, and when the file is damaged."""
         try:
             return decode(LastRun, json.loads(self._path.read_text(encoding="utf-8")))
-        except (OSError, ValueError, InvalidInput):
+        except OSError, ValueError, InvalidInput:
             return None
 
     def save(self, run: LastRun) -> None:

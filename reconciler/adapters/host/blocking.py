@@ -10,9 +10,6 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
-
-T = TypeVar("T")
 
 WORKERS = 4
 
@@ -23,13 +20,13 @@ class Workers:
     def __init__(self, name: str) -> None:
         self._pool = ThreadPoolExecutor(max_workers=WORKERS, thread_name_prefix=name)
 
-    async def call(self, work: Callable[[], T], *, timeout: float | None) -> T:
+    async def call[T](self, work: Callable[[], T], *, timeout: float | None) -> T:
         """The result of `work`. Raises TimeoutError after `timeout` seconds; the work may still be done."""
         future = asyncio.get_running_loop().run_in_executor(self._pool, work)
         async with asyncio.timeout(timeout):
             return await future
 
-    async def call_to_the_end(self, work: Callable[[threading.Event], T]) -> T:
+    async def call_to_the_end[T](self, work: Callable[[threading.Event], T]) -> T:
         """The result of long work, without a deadline. When this task is cancelled, the work's event is set,
         and its end is awaited before the cancellation goes on: nothing is still at work afterwards."""
         stop = threading.Event()

@@ -6,9 +6,6 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 def post(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> None:
@@ -20,7 +17,7 @@ def post(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> Non
             raise
 
 
-async def in_thread(function: Callable[[], T], *, name: str) -> T:
+async def in_thread[T](function: Callable[[], T], *, name: str) -> T:
     """Run a blocking call on a daemon thread of its own; its exception is raised here."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[T] = loop.create_future()

@@ -131,7 +131,7 @@ def replace_checked(
         swapped = swap(temporary, path)
         if not swapped:
             _replace_plainly(temporary, path, expect)
-    except (OSError, Changed):
+    except OSError, Changed:
         _discard(temporary)
         raise
     if swapped and _found(temporary) != expect:

@@ -42,7 +42,7 @@ class InstanceLock:
         """The process that wrote itself into the file last: who holds it, when somebody does."""
         try:
             return int(self._path.read_text(encoding="ascii"))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
 
     def release(self) -> None:

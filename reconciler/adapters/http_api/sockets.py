@@ -127,7 +127,7 @@ async def _answers(path: Path) -> bool:
     try:
         async with asyncio.timeout(PROBE_SECONDS):
             _, writer = await asyncio.open_unix_connection(str(path))
-    except (ConnectionRefusedError, FileNotFoundError):
+    except ConnectionRefusedError, FileNotFoundError:
         return False
     except TimeoutError:
         return True  # a full backlog: its owner is slow, not dead

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 import libvirt
 
@@ -29,9 +29,6 @@ from reconciler.ports.usage import GuestUsage
 from reconciler.resources.devices import PciDevice
 from reconciler.resources.domains import ControllerEvent, GuestKey
 from reconciler.resources.errors import ControllerUnavailable
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _OPEN_SECONDS = 5.0
 _CLOSE_SECONDS = 2.0
@@ -179,7 +176,7 @@ class LibvirtController:
             self._ends.forget_running()
 
 
-async def _beside(timeout: float, work: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:
+async def _beside[**P, T](timeout: float, work: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:
     """The work with files, on a thread. Raises ControllerUnavailable when it takes longer."""
     try:
         async with asyncio.timeout(timeout):

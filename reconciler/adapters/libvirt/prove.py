@@ -130,7 +130,7 @@ def _key(emulator: str) -> str:
             [emulator, "--version"], capture_output=True, text=True, timeout=10, check=False
         )
         version = (done.stdout.splitlines() or [""])[0]
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         version = "unknown"
     return f"{platform.release()} {boot} {emulator} {version}"
 
@@ -140,7 +140,7 @@ def _cached(cache: Path, key: str) -> Proof | None:
         stored = json.loads(cache.read_text())
         if stored["key"] == key and stored["works"]:
             return Proof(works=True, why=str(stored["why"]))
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return None
     return None
 

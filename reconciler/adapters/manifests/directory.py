@@ -13,7 +13,6 @@ import os
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar
 
 from reconciler.adapters.host.files import (
     Changed,
@@ -33,7 +32,6 @@ from reconciler.resources.scans import Scan
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 QUIET_SECONDS = 0.04
 """Events that follow each other faster than this are one hint..."""
@@ -148,7 +146,7 @@ class LocalManifestDirectory:
         if loop is not None and not loop.is_closed():
             loop.call_soon_threadsafe(self._hint.set)
 
-    async def _change(self, path: str, work: Callable[[], T]) -> T:
+    async def _change[T](self, path: str, work: Callable[[], T]) -> T:
         """Run a change, and say in words what the file system objected to."""
         try:
             return await self._run(work, WRITE_SECONDS)
@@ -160,7 +158,7 @@ class LocalManifestDirectory:
         except OSError as error:
             raise _explain(path, error) from error
 
-    async def _run(self, work: Callable[[], T], timeout: float) -> T:
+    async def _run[T](self, work: Callable[[], T], timeout: float) -> T:
         future = self._threads.submit(work)
         try:
             async with asyncio.timeout(timeout):

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from pathlib import Path
-from typing import TypeVar
 
 from reconciler.adapters.host.blocking import Workers
 from reconciler.adapters.host.files import is_there, write_durably
 from reconciler.planning.manifests.marker import MARKER_FILE
 from reconciler.resources.encodings import decode
 from reconciler.resources.errors import ManifestDirectoryError
-
-T = TypeVar("T")
 
 NAME = ".vcl-stopped"
 SECONDS = 10.0
@@ -38,7 +35,7 @@ class StoppedFile:
         """See StoppedList."""
         await self._call(lambda: self._write(names))
 
-    async def _call(self, work: Callable[[], T]) -> T:
+    async def _call[T](self, work: Callable[[], T]) -> T:
         try:
             return await self._workers.call(work, timeout=SECONDS)
         except TimeoutError as error:

@@ -11,15 +11,13 @@ import os
 from collections.abc import Callable, Mapping
 from hashlib import blake2b
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import yaml
 
 from reconciler.adapters.host.files import is_there
 from reconciler.resources.errors import ManifestDirectoryError
 from reconciler.resources.kinds import KINDS, Kind, info_for
-
-T = TypeVar("T")
 
 _HEADER = "# Written by vcld; changes here are lost.{source}\n"
 _SUFFIX = ".yaml"
@@ -45,7 +43,7 @@ class StatusTree:
         """Stop showing it; no-op when it is not shown."""
         await self._run(lambda: self._remove(self._path(kind, name)))
 
-    async def _run(self, work: Callable[[], T]) -> T:
+    async def _run[T](self, work: Callable[[], T]) -> T:
         try:
             return await asyncio.to_thread(work)
         except OSError as error:

@@ -51,7 +51,7 @@ def _read(text: str) -> dict[str, object] | None:
     """None for what is neither empty nor a mapping: that says nothing to cloud-init."""
     try:
         found = yaml.safe_load(text) or {}
-    except (yaml.YAMLError, ValueError):
+    except yaml.YAMLError, ValueError:
         return None
     return found if isinstance(found, dict) else None
 

@@ -28,7 +28,7 @@ async def identity_of(context: NodeContext, path: str) -> str:
     pools = context.pools.all()
     try:
         return await pools[min(pools)].identify(path, timeout=context.deadlines.disk)
-    except (ImageMissing, ValueError):
+    except ImageMissing, ValueError:
         return name_key(f"node-{context.node}", path.strip("/").replace("/", "|"))
 
 
@@ -39,7 +39,7 @@ async def _network_key(context: NodeContext, path: str) -> str:
         if backend.network is not None and RbdName.parse(path) is not None:
             try:
                 return await backend.identify(path, timeout=context.deadlines.disk)
-            except (ImageInvalid, ImageMissing):
+            except ImageInvalid, ImageMissing:
                 continue
     return f"network/{path}"
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
-from typing import TypeVar
 
 from reconciler.loops.disks.asking.past import look
 from reconciler.loops.disks.preparing import DiskWork
@@ -26,7 +25,6 @@ from reconciler.resources.virtualmachine import Disk
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 SWEEP_SECONDS = 15.0
 
@@ -83,7 +81,7 @@ class DiskKeeping:
             tpms=[item.key for item in self._context.views.cache.prefix(keys.TPMS)],
         )
 
-    def _all(self, prefix: str, cls: type[T]) -> dict[str, T]:
+    def _all[T](self, prefix: str, cls: type[T]) -> dict[str, T]:
         return {prefix + rest: record for rest, record in self._context.views.records(prefix, cls).items()}
 
     @property

@@ -9,7 +9,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from reconciler.loops.host.context import RecordEvent
 from reconciler.loops.store.views import Views
@@ -30,8 +29,6 @@ from reconciler.resources.transactions import KeyValue
 log = logging.getLogger(__name__)
 
 ATTEMPTS = 8
-
-T = TypeVar("T")
 
 
 class Confirmations:
@@ -119,7 +116,7 @@ def _renewed(node: str, learning: Learning | None) -> dict[str, bytes]:
     return {LEARNT: dump(replace(learning, said_off=tuple(it for it in learning.said_off if it != node)))}
 
 
-def _read(item: KeyValue | None, cls: type[T]) -> T | None:
+def _read[T](item: KeyValue | None, cls: type[T]) -> T | None:
     """The record; one that cannot be read must not be taken for none."""
     if item is None:
         return None

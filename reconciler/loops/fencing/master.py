@@ -13,7 +13,7 @@ import logging
 import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
-from typing import TypeVar, assert_never
+from typing import assert_never
 
 from reconciler.loops.fencing.facts import FactReader, FencingInput
 from reconciler.loops.fencing.failovers import Failovers, Stopwatch
@@ -61,7 +61,6 @@ from reconciler.resources.records import Epoch, EventType, Session
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 LOOK = 0.5
 """Seconds between looks at nodes that nothing was heard about."""
@@ -296,7 +295,7 @@ class Fencing:
             await self._writes.save(after)
             self._say(record, "LetIn", f"{record.incident}: {_last(after)}")
 
-    async def _attempt(
+    async def _attempt[T](
         self, record: FenceRecord, fencer: Fencer, call: Callable[[], Awaitable[T]], timeout: float
     ) -> T | None:
         """Its result, or None after a failure, which is recorded on `record`. A fencer that keeps to no

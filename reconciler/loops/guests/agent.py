@@ -315,7 +315,7 @@ class Agent:
         before = job.view.claim
         try:
             await self._actions.run(job, decision)
-        except (StoreError, ConflictError, ControllerUnavailable, NotFound):
+        except StoreError, ConflictError, ControllerUnavailable, NotFound:
             raise
         except VclError as error:
             note_failure(self._context, job.name, job.state, error, decision.step)

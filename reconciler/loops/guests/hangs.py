@@ -72,7 +72,7 @@ class Pings:
         try:
             async with asyncio.timeout(timeout):
                 await self._context.views.cache.read([keys.claim(name)])
-        except (StoreError, TimeoutError):
+        except StoreError, TimeoutError:
             log.info("vm %s: its agent does not answer, nor does the store: that is no hang", name)
             return False
         return True

@@ -127,5 +127,5 @@ def _event(item: KeyValue) -> Event | None:
     """The event, or None for one that cannot be read: the recorder writes over it."""
     try:
         return load(Event, item.value)
-    except (InvalidInput, ValueError):
+    except InvalidInput, ValueError:
         return None

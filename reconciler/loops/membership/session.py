@@ -11,7 +11,6 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from reconciler.loops.store.views import Views
 from reconciler.planning.disks.working import working
@@ -46,8 +45,6 @@ from reconciler.resources.records import (
 from reconciler.resources.transactions import Committed, Compare, KeyValue, Listing, Put, Txn
 
 log = logging.getLogger(__name__)
-
-T = TypeVar("T")
 
 
 class NotAdmitted(StoreError):
@@ -248,11 +245,11 @@ def _as_of(claim: KeyValue, host: HostIdentity) -> bytes:
     return dump(replace(load(Claim, claim.value), machine=host.machine_id))
 
 
-def _found(cls: type[T], found: Mapping[str, KeyValue], key: str) -> T | None:
+def _found[T](cls: type[T], found: Mapping[str, KeyValue], key: str) -> T | None:
     return _records(cls, "", [found[key]]).get(key) if key in found else None
 
 
-def _records(cls: type[T], prefix: str, items: Iterable[KeyValue]) -> dict[str, T]:
+def _records[T](cls: type[T], prefix: str, items: Iterable[KeyValue]) -> dict[str, T]:
     """By name. One that cannot be read is nobody's for now: what is done with it compares it again."""
     found = {}
     for item in items:
@@ -289,7 +286,7 @@ def _check_alone(host: HostIdentity, members: Listing) -> None:
     )
 
 
-async def patiently(attempt: Callable[[], Awaitable[T]], what: str, pause: float = 1.0) -> T:
+async def patiently[T](attempt: Callable[[], Awaitable[T]], what: str, pause: float = 1.0) -> T:
     """Try until the store answers, and lets this daemon begin: one that starts before its store waits for it.
     What a person has to do something about is said once."""
     told = ""

@@ -8,7 +8,6 @@ import itertools
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from reconciler.loops.guests.steps.turns import Turns
 from reconciler.loops.host.context import NodeContext
@@ -26,8 +25,6 @@ log = logging.getLogger(__name__)
 
 SWEEP_SECONDS = 15.0
 ROLLING = "rolling back to"
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -168,7 +165,7 @@ class SnapshotDesk:
             )
         return found
 
-    async def _do(
+    async def _do[T](
         self,
         vm: str,
         verb: str,

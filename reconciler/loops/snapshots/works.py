@@ -5,11 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.resources.errors import ConflictError, VclError
 
-T = TypeVar("T")
 Progress = Callable[[float], None]
 
 
@@ -47,7 +46,7 @@ class Works:
         busy = self._busy.get(vm)
         return busy.work if busy is not None else None
 
-    async def do(
+    async def do[T](
         self,
         vm: str,
         verb: str,

@@ -5,16 +5,12 @@ Invariant: the record is changed only if neither it nor the object's spec change
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from reconciler.loops.store.views import Views
 from reconciler.loops.store.writer import Writer, conflicts
 from reconciler.resources import keys
 from reconciler.resources.errors import InvalidInput, OutcomeUnknown
 from reconciler.resources.kinds import Kind, info_for
 from reconciler.resources.records import dump
-
-T = TypeVar("T")
 
 ATTEMPTS = 8
 CATCH_UP_SECONDS = 1.0
@@ -29,7 +25,7 @@ class IntentRecords:
         self._cache = views.cache
         self._writer = writer
 
-    def read(self, name: str, cls: type[T]) -> T:
+    def read[T](self, name: str, cls: type[T]) -> T:
         """The record, or an empty one; one that cannot be read must not be taken for empty and overwritten.
         Raises InvalidInput."""
         key = keys.intent(self._kind, name)

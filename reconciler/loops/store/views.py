@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.loops.store.cache import StoreCache
 from reconciler.planning.disks.places import is_made, isos, placed
@@ -44,7 +44,6 @@ from reconciler.resources.virtualmachine import DiskSource, VirtualMachineSpec
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 _SPECS: dict[Kind, type[Any]] = {
     Kind.VIRTUAL_MACHINE: VirtualMachineSpec,
@@ -76,7 +75,7 @@ class Views:
         self._decoded: dict[str, tuple[int, Any]] = {}
         self._specs: dict[str, tuple[int, Any]] = {}
 
-    def record(self, key: str, cls: type[T]) -> T | None:
+    def record[T](self, key: str, cls: type[T]) -> T | None:
         """The record at `key`, or None when there is none or it cannot be read."""
         item = self.cache.get(key)
         if item is None:
@@ -100,7 +99,7 @@ class Views:
         record = self.record(keys.SCHEMA, SchemaRecord)
         return record.version if record is not None else 0
 
-    def records(self, prefix: str, cls: type[T]) -> dict[str, T]:
+    def records[T](self, prefix: str, cls: type[T]) -> dict[str, T]:
         """Those under a prefix that can be read, by the rest of their keys, sorted."""
         found = ((item.key, self.record(item.key, cls)) for item in self.cache.prefix(prefix))
         return {key.removeprefix(prefix): record for key, record in found if record is not None}
@@ -112,7 +111,7 @@ class Views:
     def spec_record(self, kind: Kind, name: str) -> SpecRecord | None:
         return self.record(keys.spec(kind, name), SpecRecord)
 
-    def spec(self, kind: Kind, name: str, cls: type[T]) -> T | None:
+    def spec[T](self, kind: Kind, name: str, cls: type[T]) -> T | None:
         """The decoded spec of an object, or None (no such object, or it cannot be read)."""
         key = keys.spec(kind, name)
         record = self.record(key, SpecRecord)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from reconciler.planning.fencing.record import Stamp
 from reconciler.resources.failover import (
@@ -22,8 +21,6 @@ from reconciler.resources.failover import (
     VmStep,
 )
 from reconciler.resources.fencing import FenceCause, FenceRecord, Silence, StepName
-
-T = TypeVar("T")
 
 MARKS = 200
 """Steps of one fencing that are kept: the first and the latest are worth most."""
@@ -248,5 +245,5 @@ def _settled(vm: VmFailover, after: float) -> bool:
     return vm.ended or silent or vm.reached(VmStep.GUEST_UP) is not None
 
 
-def _bounded(marks: tuple[T, ...], most: int) -> tuple[T, ...]:
+def _bounded[T](marks: tuple[T, ...], most: int) -> tuple[T, ...]:
     return marks if len(marks) <= most else (*marks[: most // 2], *marks[-(most - most // 2) :])

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from reconciler.planning.membership.liveness import Sight, heard, renews, stands_still, votes
 from reconciler.planning.timers import Timers
@@ -70,7 +69,7 @@ class Candidate:
     reason: str
 
 
-Verdict: TypeAlias = Spared | Watched | Candidate
+Verdict = Spared | Watched | Candidate
 
 
 def judge_node(judge: Judge, suspect: Suspect, timers: Timers) -> Verdict:

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from reconciler.planning.fencing.judging import Judge
 from reconciler.planning.membership.liveness import Sight, heard, votes
@@ -40,7 +39,7 @@ class Gone:
     power: bool = False
 
 
-OsdVerdict: TypeAlias = Unharmed | Gone
+OsdVerdict = Unharmed | Gone
 
 
 def judge_osds(judge: Judge, sight: Sight, stalled: float, timers: Timers, *, owns: bool) -> OsdVerdict:

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import TypeAlias
 
 from reconciler.planning.fencing.judging import Candidate, Verdict
 from reconciler.planning.fencing.proofs import (
@@ -164,8 +163,8 @@ class Done:
     """There is no fencing."""
 
 
-FenceStep: TypeAlias = Intend | Fence | Settle | BreakLocks | Release | Finish | Lift | Clear
-NextStep: TypeAlias = FenceStep | Wait | Done
+FenceStep = Intend | Fence | Settle | BreakLocks | Release | Finish | Lift | Clear
+NextStep = FenceStep | Wait | Done
 
 
 def next_step(facts: FenceFacts) -> NextStep:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from reconciler.planning.guests.whereabouts import Nodes
 from reconciler.resources import keys
@@ -12,8 +12,6 @@ from reconciler.resources.inventories import LEARNT, Inventory, Learning
 from reconciler.resources.membership import Member
 from reconciler.resources.records import Session
 
-T = TypeVar("T")
-
 NODE_KEYS = (keys.INVENTORIES, keys.MEMBERS, keys.FENCES, keys.SESSIONS, LEARNT)
 """How the keys begin that are read here."""
 
@@ -21,11 +19,11 @@ NODE_KEYS = (keys.INVENTORIES, keys.MEMBERS, keys.FENCES, keys.SESSIONS, LEARNT)
 class Records(Protocol):
     """The store at one revision, without what cannot be read."""
 
-    def record(self, key: str, cls: type[T]) -> T | None:
+    def record[T](self, key: str, cls: type[T]) -> T | None:
         """The one of that key."""
         ...
 
-    def records(self, prefix: str, cls: type[T]) -> dict[str, T]:
+    def records[T](self, prefix: str, cls: type[T]) -> dict[str, T]:
         """Those under a prefix, by the rest of their keys."""
         ...
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from reconciler.planning.manifests.values import StoredFile
 from reconciler.resources.scans import Base, Scan
@@ -44,7 +43,7 @@ class Refuse:
     problem: str
 
 
-Decision: TypeAlias = Known | Adopt | Create | Refuse
+Decision = Known | Adopt | Create | Refuse
 
 
 def judge_marker(scan: Scan, base: Base, stored: Mapping[str, StoredFile]) -> Decision:

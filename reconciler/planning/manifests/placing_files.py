@@ -10,7 +10,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TypeAlias
 
 from reconciler.planning.manifests.values import FileView, Manifest, ObjectKey, StoreView
 from reconciler.resources import keys
@@ -44,7 +43,7 @@ class Refusal:
     message: str
 
 
-Choice: TypeAlias = Target | Refusal
+Choice = Target | Refusal
 
 
 class Effect(StrEnum):

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from reconciler.planning.membership.liveness import (
     HUBS,
@@ -77,7 +76,7 @@ class StepDown:
     successor: str | None = None
 
 
-Decision: TypeAlias = Idle | Campaign | Hold | StepDown
+Decision = Idle | Campaign | Hold | StepDown
 
 
 def elect(view: ElectionView, timers: Timers) -> Decision:

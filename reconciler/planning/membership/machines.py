@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from reconciler.planning.membership.liveness import Sight, heard, renews
 from reconciler.planning.migration.steps import hosts_of
@@ -79,7 +78,7 @@ class Barred:
     cure: str
 
 
-Admission: TypeAlias = Admitted | Barred
+Admission = Admitted | Barred
 
 
 def admission(new: Newcomer, register: Register) -> Admission:

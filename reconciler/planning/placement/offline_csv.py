@@ -13,7 +13,6 @@ import csv
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from math import ceil
-from typing import TypeVar
 
 from reconciler.planning.placement.capacity import node_view
 from reconciler.planning.placement.placing import NodeView, VmDemand
@@ -22,7 +21,6 @@ from reconciler.resources.infrastructure import NodeSpec, Overcommit, Resources
 from reconciler.resources.quantity import parse_bytes, parse_cpu
 from reconciler.resources.status import NodeStatus
 
-T = TypeVar("T")
 NAMES = ("name", "sn")
 """What the column of names may be called."""
 DELIMITERS = ",;\t"
@@ -46,7 +44,7 @@ class _Row:
     line: int
     cells: Mapping[str, str]
 
-    def read(self, column: str, parse: Callable[[str], T], default: T | None = None) -> T:
+    def read[T](self, column: str, parse: Callable[[str], T], default: T | None = None) -> T:
         """A cell as a value; one that is empty or missing needs a default."""
         text = self.cells.get(column, "")
         if not text and default is not None:

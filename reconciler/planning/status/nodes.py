@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.planning.membership.liveness import Standing
 from reconciler.planning.placement.capacity import Amount, total, usable
@@ -25,8 +25,6 @@ from reconciler.resources.kinds import Kind
 from reconciler.resources.membership import Member
 from reconciler.resources.records import NodeIntent, SpecRecord
 from reconciler.resources.status import ConditionStatus, ConditionType, NodeMasterStatus, NodeStatus
-
-T = TypeVar("T")
 
 NOT_HERE = ("name", "rank", "address", "version", "schemas", "master", "held", "ending")
 """What a node's line tells that has a place of its own in the status."""
@@ -185,7 +183,7 @@ def _amount(amount: Amount) -> dict[str, Any]:
     return {"cpu": whole, "memory": amount.memory}
 
 
-def _decoded(cls: type[T], data: Mapping[str, Any]) -> T | None:
+def _decoded[T](cls: type[T], data: Mapping[str, Any]) -> T | None:
     try:
         return decode(cls, data)
     except InvalidInput:

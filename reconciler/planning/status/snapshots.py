@@ -8,13 +8,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from reconciler.resources.codec import decode
 from reconciler.resources.errors import InvalidInput
 from reconciler.resources.transactions import KeyValue
-
-T = TypeVar("T")
 
 
 class Snapshot(Protocol):
@@ -74,17 +72,17 @@ class Reader:
         """The keys that start with it, sorted; they do not count for the revision."""
         return tuple(item.key for item in self._snapshot.prefix(prefix))
 
-    def record(self, key: str, cls: type[T]) -> T | None:
+    def record[T](self, key: str, cls: type[T]) -> T | None:
         """The record as a value, or None when there is none or it cannot be read."""
         data = self.raw(key)
         return None if data is None else self.decoded(key, cls, data)
 
-    def records(self, prefix: str, cls: type[T]) -> dict[str, T]:
+    def records[T](self, prefix: str, cls: type[T]) -> dict[str, T]:
         """Those under a prefix that can be read, by the rest of their keys, sorted."""
         found = ((key, self.record(key, cls)) for key in self.under(prefix))
         return {key.removeprefix(prefix): record for key, record in found if record is not None}
 
-    def decoded(self, key: str, cls: type[T], data: Mapping[str, Any]) -> T | None:
+    def decoded[T](self, key: str, cls: type[T], data: Mapping[str, Any]) -> T | None:
         """`data`, which was read from `key`, as a value; None when it does not fit."""
         try:
             return decode(cls, data)

@@ -342,7 +342,7 @@ def _guest(reader: Reader, parts: _Parts) -> dict[str, Any]:
         return {}
     try:
         has, asked = _amounts(pin.spec), _amounts(spec)
-    except (AttributeError, ValueError):
+    except AttributeError, ValueError:
         return {}
     found = {"cpu": has[0]} if has[0] != asked[0] else {}
     found |= {"memory": format_bytes(has[1])} if has[1] != asked[1] else {}

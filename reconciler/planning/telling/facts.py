@@ -40,7 +40,7 @@ def until(timestamp: object, at: datetime) -> str:
         return ""
     try:
         left = (datetime.fromisoformat(timestamp) - at).total_seconds()
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return timestamp
     return f"{timestamp} (in {human_duration(left)})" if left > 0 else f"{timestamp} (now)"
 

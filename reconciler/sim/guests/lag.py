@@ -12,12 +12,11 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from random import Random
 from types import SimpleNamespace
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from reconciler.resources.errors import ControllerUnavailable, VclError
 from reconciler.sim.guests.hypervisor import DummyHypervisor
 
-T = TypeVar("T")
 NEXT = 1e-6
 """Seconds between two calls that have waited: timers of one moment come in any order."""
 
@@ -30,7 +29,7 @@ class Lag:
         self._random = random
         self._last = 0.0
 
-    def of(self, part: T) -> T:
+    def of[T](self, part: T) -> T:
         """That part of a controller, with all that it can do."""
         found = {name: getattr(part, name) for name in dir(part) if not name.startswith("_")}
         calls = {
@@ -38,7 +37,9 @@ class Lag:
         }
         return cast(T, SimpleNamespace(**found | calls))
 
-    async def _call(self, call: Callable[..., Awaitable[T]], *words: Any, timeout: float, **more: Any) -> T:
+    async def _call[T](
+        self, call: Callable[..., Awaitable[T]], *words: Any, timeout: float, **more: Any
+    ) -> T:
         lag, now = self._hypervisor.faults.lag, self._hypervisor.now()
         if not lag and self._last < now:
             return await call(*words, timeout=timeout, **more)

@@ -19,7 +19,7 @@ from collections.abc import Callable, Coroutine, Generator
 from concurrent.futures import Executor
 from heapq import heappop, heappush
 from itertools import count
-from typing import Any, TypeVar, TypeVarTuple, Unpack
+from typing import Any
 
 from reconciler.sim.world.schedule import Schedule
 
@@ -32,8 +32,6 @@ LOOK_GRACE = 65.0
 """Seconds that a process has to look at a task of its own that failed. Who is to look may be in a call, and
 the longest one has a deadline of 60 s."""
 
-_T = TypeVar("_T")
-_Ts = TypeVarTuple("_Ts")
 
 Failed = Callable[[str, BaseException | None], None]
 """Told of what nobody handled: in words, and the exception."""
@@ -113,10 +111,10 @@ class NodeLoop(asyncio.BaseEventLoop):
         found = self._here + (self._schedule.now - self._there) * self.rate
         return found if found > self._shown else self._shown
 
-    def call_soon(
+    def call_soon[*Ts](
         self,
-        callback: Callable[[Unpack[_Ts]], object],
-        *args: *_Ts,
+        callback: Callable[[*Ts], object],
+        *args: *Ts,
         context: contextvars.Context | None = None,
     ) -> Call:
         """See asyncio. May also be called by the world: the loop then wakes."""
@@ -129,11 +127,11 @@ class NodeLoop(asyncio.BaseEventLoop):
 
     call_soon_threadsafe = call_soon
 
-    def call_at(
+    def call_at[*Ts](
         self,
         when: float,
-        callback: Callable[[Unpack[_Ts]], object],
-        *args: *_Ts,
+        callback: Callable[[*Ts], object],
+        *args: *Ts,
         context: contextvars.Context | None = None,
     ) -> Call:
         """See asyncio."""
@@ -145,11 +143,11 @@ class NodeLoop(asyncio.BaseEventLoop):
                 self._wake_for_timers()
         return call
 
-    def call_later(
+    def call_later[*Ts](
         self,
         delay: float,
-        callback: Callable[[Unpack[_Ts]], object],
-        *args: *_Ts,
+        callback: Callable[[*Ts], object],
+        *args: *Ts,
         context: contextvars.Context | None = None,
     ) -> Call:
         """See asyncio."""
@@ -169,11 +167,11 @@ class NodeLoop(asyncio.BaseEventLoop):
         task.add_done_callback(self._ended)
         return task
 
-    def run_in_executor(
-        self, executor: Executor | None, func: Callable[[Unpack[_Ts]], _T], *args: *_Ts
-    ) -> asyncio.Future[_T]:
+    def run_in_executor[T, *Ts](
+        self, executor: Executor | None, func: Callable[[*Ts], T], *args: *Ts
+    ) -> asyncio.Future[T]:
         """There are no threads: the work is done at once, its result comes in the loop's next turn."""
-        future: asyncio.Future[_T] = self.create_future()
+        future: asyncio.Future[T] = self.create_future()
         try:
             result = func(*args)
         except Exception as error:  # noqa: BLE001 - handed to the caller, like an executor does
@@ -318,7 +316,7 @@ class NodeLoop(asyncio.BaseEventLoop):
     def _run(self, call: Call) -> None:
         try:
             call._context.run(call._callback, *call._args)
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             raise
         except BaseException as error:  # noqa: BLE001 - recorded, and it fails the run
             self.call_exception_handler({"message": f"callback {call._callback} failed", "exception": error})

@@ -97,6 +97,6 @@ def _lives(pid: int) -> bool:
     """Whether it runs; one that was killed and not yet collected by its parent does not."""
     try:
         state = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[0]
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return state not in "ZX" and pid != os.getpid()

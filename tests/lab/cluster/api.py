@@ -22,7 +22,7 @@ def ask(at: Path | str, path: str) -> Any:
         call.sock.connect(str(at))
         call.request("GET", path)
         return json.loads(call.getresponse().read())
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return None
     finally:
         call.close()

@@ -103,7 +103,7 @@ class Audit:
         """The images that may be open on both hosts of a live migration (audit.py: handing_over)."""
         try:
             found: list[str] = json.loads((self._place / "handing-over.json").read_text())
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return []
         return found
 

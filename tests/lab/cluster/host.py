@@ -145,7 +145,7 @@ class Host:
             return None
         try:
             inner = int(Path(f"/proc/{first.pid}/root/run/lab/{name}.pid").read_text())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         return next((each for each in members(first) if each.inner_pid() == inner), None)
 

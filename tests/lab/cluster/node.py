@@ -259,7 +259,7 @@ class Node:
             before = [cpu.read_text() for cpu in cpus]
             time.sleep(0.5)  # a guest's timer wakes it many times in that
             return len(cpus) >= len(vms) and before == [cpu.read_text() for cpu in cpus]
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return False  # a thread has just ended
 
     def console(self, vm: str) -> str:

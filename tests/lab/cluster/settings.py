@@ -54,7 +54,7 @@ def kept(directory: Path) -> LabSettings | None:
     """Those of the lab in the directory, as far as this version knows them; None when there is no lab."""
     try:
         written = json.loads((directory / "settings.json").read_text())
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     known = {each.name for each in fields(LabSettings)}
     values = {name: value for name, value in written.items() if name in known}

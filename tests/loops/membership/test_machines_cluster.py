@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 import pytest
 
@@ -32,8 +31,6 @@ from tests.loops.people import pool
 
 pytestmark = pytest.mark.slow
 
-
-T = TypeVar("T")
 
 NODES = ("r1", "r2", "r3")
 FILES = pool("files", "/files").encode()
@@ -111,7 +108,7 @@ class Site:
     def until(self, condition: Callable[[], object], what: str, limit: float = 60.0) -> None:
         self.world.run_until(condition, limit, what)
 
-    def stored(self, key: str, kind: type[T]) -> T | None:
+    def stored[T](self, key: str, kind: type[T]) -> T | None:
         found = self.world.storage.cluster.get([key]).get(key)
         return load(kind, found.value) if found is not None else None
 

@@ -229,7 +229,7 @@ def _stat(pid: int) -> list[str]:
         os.waitpid(pid, os.WNOHANG)  # our own dead children are zombies until somebody asks
     try:
         return Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return []
 
 

@@ -15,7 +15,7 @@ from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.adapters.backups.making.blocks import BlockWriter
 from reconciler.adapters.backups.making.lists import ListWriter
@@ -28,8 +28,6 @@ from reconciler.planning.backups.changes import KEPT, STRETCH, ZERO, Change, by_
 from reconciler.ports.backups import BackupSource, BackupTarget
 from reconciler.resources.backups import BackupMade
 from reconciler.resources.errors import BackupDamaged, BackupError, InvalidInput, SourceDiffers
-
-T = TypeVar("T")
 
 SUSPECT = ".suspect"
 """Ends the name of an empty file beside a list on which no backup is built."""
@@ -78,7 +76,7 @@ def back_up(
             run = _Run(target, subject, disks, key, effort, pool)
             try:
                 return run.make(base, remark)
-            except (Vanished, FileNotFoundError):
+            except Vanished, FileNotFoundError:
                 base, remark = None, "what it built on was pruned meanwhile"
             except Damaged as error:
                 raise _set_aside(target, base, error, key) from error
@@ -192,7 +190,7 @@ class _Run:
         yield from in_order(self._pool, tasks, self._ahead)
 
 
-def in_order(
+def in_order[T](
     pool: Executor, tasks: Iterator[tuple[int, Callable[[], T]]], ahead: int
 ) -> Iterator[tuple[int, T]]:
     """The results of numbered tasks in their order, of which at most `ahead` are under way."""
@@ -214,7 +212,7 @@ def in_order(
 class Here(Executor):
     """Does everything at once, on the caller's thread."""
 
-    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+    def submit[T](self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         future: Future[T] = Future()
         future.set_result(fn(*args, **kwargs))
         return future

@@ -14,7 +14,7 @@ import uuid
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar, assert_never
+from typing import Any, assert_never
 
 import rados
 
@@ -58,8 +58,6 @@ from reconciler.resources.infrastructure import RbdPool
 from reconciler.resources.quantity import format_bytes
 from reconciler.resources.snapshots import ImageSnapshot
 from reconciler.resources.virtualmachine import DiskFormat
-
-T = TypeVar("T")
 
 CALL_SECONDS = 60.0
 """For the short calls of `create`."""
@@ -377,7 +375,7 @@ class RbdBackend:
     def _answers(self, where: str = "") -> contextlib.AbstractContextManager[None]:
         return ceph_errors(where or self._images.where, user=self._spec.user, pool=self._spec.pool)
 
-    async def _call(self, work: Callable[[], T], timeout: float | None = CALL_SECONDS) -> T:
+    async def _call[T](self, work: Callable[[], T], timeout: float | None = CALL_SECONDS) -> T:
         if self._closed:
             raise PoolUnavailable(f"{self._images.where} is closed")
         try:

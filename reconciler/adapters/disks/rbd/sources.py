@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.adapters.disks.files import Source
 from reconciler.adapters.disks.nbd import NbdReader
@@ -18,7 +18,6 @@ from reconciler.adapters.disks.rbd.images import open_at
 from reconciler.adapters.host.subprocesses import run
 from reconciler.resources.errors import DiskError, ImageInvalid
 
-T = TypeVar("T")
 _START_SECONDS = 15.0
 
 

@@ -39,7 +39,7 @@ def has_guests(proc: Path = Path("/proc")) -> bool | None:
     for entry in numbers:
         try:
             name = (entry / "comm").read_text(encoding="utf-8", errors="replace")
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # it has ended meanwhile
         except OSError:
             return None

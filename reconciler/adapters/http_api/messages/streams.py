@@ -74,7 +74,7 @@ async def stream(request: web.Request, kind: str, lines: Lines, form: Form = LIN
     except TimeoutError:
         log.warning("%s: a reader took nothing for %g s and is dropped", request.path_qs, stall)
         abort(request)
-    except (ConnectionResetError, ConnectionAbortedError, BrokenPipeError):
+    except ConnectionResetError, ConnectionAbortedError, BrokenPipeError:
         log.debug("%s: the reader has gone", request.path_qs)
     return response
 
@@ -88,7 +88,7 @@ async def expired(request: web.Request, error: VclError) -> web.StreamResponse:
     return await stream(request, "", once)
 
 
-async def _chunks(request: web.Request, kind: str, lines: Lines, form: Form) -> AsyncGenerator[bytes, None]:
+async def _chunks(request: web.Request, kind: str, lines: Lines, form: Form) -> AsyncGenerator[bytes]:
     """The lines, joined to pieces of a reasonable size."""
     stopping, silence = request.app[STOPPING], request.app[SERVICES].limits.bookmark
     while not stopping.is_set() and not _gone(request):

@@ -17,7 +17,6 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 import libvirt
 
@@ -28,7 +27,6 @@ from reconciler.adapters.libvirt.connection.pool import Pool, close, is_alive
 from reconciler.adapters.libvirt.connection.workers import Ticket, Workers
 from reconciler.resources.errors import ControllerUnavailable
 
-T = TypeVar("T")
 Watch = Callable[[libvirt.virConnect], list[int]]
 
 log = logging.getLogger(__name__)
@@ -103,7 +101,7 @@ class Link:
             )
         return session
 
-    async def run(
+    async def run[T](
         self,
         work: Callable[[libvirt.virConnect, Ticket], T],
         *,
@@ -118,7 +116,7 @@ class Link:
         call = functools.partial(self._call, current, work, what)
         return await self._workers.run(call, timeout=timeout, what=what, ended=ended)
 
-    async def run_apart(
+    async def run_apart[T](
         self, work: Callable[[libvirt.virConnect, Ticket], T], *, timeout: float, what: str
     ) -> T:
         """Like `run`, for a call that may hang for all guests at once: it waits for no thread, and takes none
@@ -134,7 +132,7 @@ class Link:
         """A connection for one purpose only, such as a stream; the caller closes it. On a worker thread."""
         return self._pool.connect()
 
-    async def off_loop(self, work: Callable[[], T], *, timeout: float, what: str) -> T:
+    async def off_loop[T](self, work: Callable[[], T], *, timeout: float, what: str) -> T:
         """`work` on a thread, without a connection of the pool. Raises as `run` does."""
 
         def guarded(_ticket: Ticket) -> T:
@@ -145,7 +143,7 @@ class Link:
 
         return await self._workers.run(guarded, timeout=timeout, what=what)
 
-    def _call(
+    def _call[T](
         self, session: Session, work: Callable[[libvirt.virConnect, Ticket], T], what: str, ticket: Ticket
     ) -> T:
         try:

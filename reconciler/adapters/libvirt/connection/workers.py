@@ -14,11 +14,9 @@ import queue
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.resources.errors import ControllerUnavailable
-
-T = TypeVar("T")
 
 
 class Abandoned(Exception):
@@ -68,7 +66,7 @@ class Workers:
         """How many calls have not returned, those nobody waits for included."""
         return self._busy
 
-    async def run(
+    async def run[T](
         self,
         work: Callable[[Ticket], T],
         *,

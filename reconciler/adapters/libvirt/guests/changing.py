@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 import libvirt
 
@@ -30,8 +29,6 @@ from reconciler.resources.changes import (
 from reconciler.resources.domains import Definition
 from reconciler.resources.errors import ChangeRefused, ChangeWaits, ControllerUnavailable
 from reconciler.resources.quantity import format_bytes
-
-T = TypeVar("T")
 
 _LIVE = libvirt.VIR_DOMAIN_AFFECT_LIVE
 _NEVER = (
@@ -152,7 +149,7 @@ def _detach(domain: libvirt.virDomain, ticket: Ticket, name: str) -> None:
     raise ChangeWaits("its guest has not let go of the disk yet")
 
 
-def _read(domain: libvirt.virDomain, what: Callable[[str], T]) -> T:
+def _read[T](domain: libvirt.virDomain, what: Callable[[str], T]) -> T:
     try:
         return what(domain.XMLDesc(0))
     except DomainXmlInvalid as error:

@@ -59,7 +59,7 @@ class TpmFiles:
 def _inside(directory: Path) -> list[Path]:
     try:
         return sorted(directory.iterdir())
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
 
 

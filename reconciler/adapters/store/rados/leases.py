@@ -10,14 +10,11 @@ import asyncio
 import queue
 import threading
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 from reconciler.adapters.ceph.errors import closed
 from reconciler.adapters.host.event_loop import post
 from reconciler.adapters.store.rados.link import Link
 from reconciler.resources.errors import StoreUnavailable
-
-T = TypeVar("T")
 
 JOIN_SECONDS = 7.0
 """How long `close` waits for a call that Ceph still holds: librados gives up after its own time-outs."""
@@ -50,7 +47,7 @@ class RadosLeases:
             self._jobs.put(None)
             await asyncio.get_running_loop().run_in_executor(None, self._thread.join, JOIN_SECONDS)
 
-    async def _call(self, work: Callable[[], T], timeout: float) -> T:
+    async def _call[T](self, work: Callable[[], T], timeout: float) -> T:
         if self._closed:
             raise closed(self._object)
         loop = asyncio.get_running_loop()

@@ -10,7 +10,7 @@ import ctypes
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import rados
 
@@ -20,8 +20,6 @@ from reconciler.adapters.store.rados import records
 from reconciler.adapters.store.rados.records import Entry, Version
 from reconciler.resources.errors import StoreUnavailable
 from reconciler.resources.transactions import KeyValue
-
-T = TypeVar("T")
 
 PAGE = 1024
 """Entries that an OSD returns at most, whatever is asked for."""
@@ -215,7 +213,7 @@ class Link:
         raw = found.get(records.VERSION_KEY, b"")
         return self._decoded(lambda _, data: records.decode_version(data), "", raw), pairs
 
-    def _decoded(self, decode: Callable[[str, bytes], T], name: str, data: bytes) -> T:
+    def _decoded[T](self, decode: Callable[[str, bytes], T], name: str, data: bytes) -> T:
         try:
             return decode(name, data)
         except records.NotAStore as error:

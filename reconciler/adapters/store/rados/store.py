@@ -13,7 +13,6 @@ import logging
 import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TypeVar
 
 from reconciler.adapters.ceph.errors import closed
 from reconciler.adapters.host.event_loop import in_thread, post
@@ -53,8 +52,6 @@ POLL = 1.0
 """Seconds between looks for changes while somebody watches, should every hint be lost."""
 MAX_UNKNOWN = 10_000
 CURE = "look at `ceph status` and at the network to its hosts"
-
-T = TypeVar("T")
 
 
 class RadosStore:
@@ -204,7 +201,7 @@ class RadosStore:
         else:
             log.warning("store %s: Ceph still holds a call; left connected", self._link.place)
 
-    async def _look(self, query: Callable[[Replica], T], *, timeout: float, past: int | None = None) -> T:
+    async def _look[T](self, query: Callable[[Replica], T], *, timeout: float, past: int | None = None) -> T:
         """The query's answer; StoreUnavailable after `timeout` seconds, or when Ceph fails."""
         request = self._worker.submit(Look(query=query, past=past))
         try:

@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.adapters.host.event_loop import post
 from reconciler.adapters.store.sqlite.errors import closed, translate
@@ -28,8 +28,6 @@ log = logging.getLogger(__name__)
 POLL = 0.2
 """Seconds between looks for other processes' commits, while somebody watches. Each look costs an idle host
 about a quarter of a millisecond."""
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True, kw_only=True)
@@ -74,7 +72,7 @@ class Reader:
         finally:
             self._watchers -= 1
 
-    async def read(self, query: Callable[[sqlite3.Connection], T], *, timeout: float) -> T:
+    async def read[T](self, query: Callable[[sqlite3.Connection], T], *, timeout: float) -> T:
         """The query's answer; StoreUnavailable after `timeout` seconds, or when SQLite fails."""
         if self._stopping:
             raise closed(self._file.path)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from reconciler.loops.store.views import Views
 from reconciler.planning.disks.unlocking import Known
 from reconciler.resources import keys
@@ -11,8 +9,6 @@ from reconciler.resources.errors import ConflictError
 from reconciler.resources.membership import Member
 from reconciler.resources.migrations import MigrationSide
 from reconciler.resources.records import Claim, Session
-
-T = TypeVar("T")
 
 
 def known_of(views: Views, *, strict: bool = False) -> Known:
@@ -26,7 +22,7 @@ def known_of(views: Views, *, strict: bool = False) -> Known:
     )
 
 
-def _all(views: Views, prefix: str, kind: type[T], strict: bool) -> dict[str, T]:
+def _all[T](views: Views, prefix: str, kind: type[T], strict: bool) -> dict[str, T]:
     found = views.records(prefix, kind)
     for item in views.cache.prefix(prefix) if strict else ():
         if item.key.removeprefix(prefix) not in found:

@@ -160,7 +160,7 @@ class Changes:
             return
         try:
             await self._step(job, change)
-        except (StoreError, ConflictError, ControllerUnavailable, NotFound):
+        except StoreError, ConflictError, ControllerUnavailable, NotFound:
             raise
         except ChangeRefused as error:
             log.info("vm %s: %s waits for a restart: %s", job.name, change.paths[0], error.message)

@@ -6,12 +6,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from reconciler.loops.guests.steps.claims import Job
 from reconciler.resources.errors import ConflictError, VclError
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +27,7 @@ class Turns:
         self.under_way: set[str] = set()
         """The VMs whose turn it is."""
 
-    async def take(self, vm: str, work: Callable[[Job], Awaitable[T]]) -> T:
+    async def take[T](self, vm: str, work: Callable[[Job], Awaitable[T]]) -> T:
         """What `work` gives. Raises VclError as it does, and ConflictError for a VM that is not here."""
         done: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         self._asked.setdefault(vm, []).append(_Asked(work, done))

@@ -118,6 +118,6 @@ async def test_only_a_tls_of_today_will_do(elsewhere: Any) -> None:
     elsewhere.tls.maximum_version = ssl.TLSVersion.TLSv1_2
     try:
         await dial(elsewhere)
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return
     raise AssertionError("TLS 1.2 was taken")
