@@ -82,8 +82,8 @@ class Resident:
 
 
 def command(conf: Path | str) -> list[str]:
-    """For Resident, where that file is."""
-    return [sys.executable, str(Path(__file__).resolve()), str(conf)]
+    """For Resident, where that file is. By the Python of `ceph`, which alone has `ceph_argparse`."""
+    return ["/usr/bin/python3", str(Path(__file__).resolve()), str(conf)]
 
 
 def main(conf: str) -> None:
