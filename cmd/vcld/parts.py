@@ -282,7 +282,7 @@ def make_backend(config: Config, making: PoolMaking, name: str, spec: StoragePoo
         except ImportError as error:
             raise InvalidInput(
                 f"storage pool '{name}' needs the Python bindings of Ceph: {error}",
-                cure="install python3-rados and python3-rbd; vcl's own environment must see them",
+                cure="install python3-rados and python3-rbd for vcl's Python (see docs/install.md)",
             ) from error
         making.clusters = making.clusters or Clusters()
         return RbdBackend(
