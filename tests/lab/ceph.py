@@ -17,6 +17,7 @@ packages are used: ceph-mon, ceph-osd, ceph-common, and ceph-mgr if asked for.
 from __future__ import annotations
 
 import argparse
+import atexit
 import contextlib
 import dataclasses
 import importlib.util
@@ -334,6 +335,7 @@ class PrivateCeph:
                 command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd="/", start_new_session=True
             )
         _CHILDREN.append(process)
+        atexit.register(process.poll)  # else Python warns at its end that it still runs
         (self.dir / f"{name}.pid").write_text(f"{process.pid} {_start_time(process.pid)}\n")
 
     def _daemon(self, name: str) -> Daemon | None:

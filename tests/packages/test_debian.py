@@ -19,6 +19,9 @@ from pathlib import Path
 
 import pytest
 
+# In one process, so that the package is built once.
+pytestmark = [pytest.mark.slow, pytest.mark.libvirt, pytest.mark.xdist_group("debian")]
+
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = os.environ.get("VCL_PACKAGES", "")
 PYTHON = Path(sys.executable).resolve()
@@ -145,7 +148,6 @@ def host(system: Path, packages: Path, tmp_path: Path) -> Iterator[Host]:
             unshare.kill()
 
 
-@pytest.mark.slow
 def test_the_package_has_the_manual_pages_and_the_completions(packages: Path, tmp_path: Path) -> None:
     (deb,) = packages.glob("*.deb")
     subprocess.run(["dpkg-deb", "-x", deb, tmp_path], check=True)
@@ -160,8 +162,6 @@ def test_the_package_has_the_manual_pages_and_the_completions(packages: Path, tm
         assert "vcl" in (share / file).read_text()
 
 
-@pytest.mark.slow
-@pytest.mark.libvirt
 def test_guests_run_on_while_the_package_is_upgraded_removed_and_purged(host: Host) -> None:
     host.apt("install", "/vcl.deb")
     assert host.vcld == "0", "a new host may have to join a cluster before vcld starts"
