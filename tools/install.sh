@@ -150,14 +150,17 @@ promtool() {
 }
 case $uses in *tests) [ -x build/promtool ] || ! command -v dpkg-deb >/dev/null || run "promtool" promtool ;; esac
 
-# The environment sees the packages of its Python: pip, and with the distribution's the bindings of libvirt and Ceph.
-wanted=$("$python" -c 'import sys; print(*sys.version_info[:2])')
-have=$(.venv/bin/python -c 'import sys, pip; print(*sys.version_info[:2])' 2>/dev/null || true)
+# The distribution's Python has pip and the bindings of libvirt and Ceph, which the environment must see. Another one's
+# packages stay out: pip would take a pytest there for installed, and put none into .venv/bin.
+have=$(.venv/bin/python -c 'import os, sys, pip; print(os.path.realpath(sys.executable))' 2>/dev/null || true)
 here=$(pwd -P)
 made_for=$(cat .venv/.made-for 2>/dev/null || true) # a copied or moved environment points at the old place
-if [ "$wanted" != "$have" ] || [ "$made_for" != "$here" ]; then
+if [ "$python" != "$have" ] || [ "$made_for" != "$here" ]; then
   rm -rf .venv
-  "$python" -m venv --system-site-packages --without-pip .venv
+  case $python in
+    /usr/bin/*) "$python" -m venv --system-site-packages --without-pip .venv ;;
+    *) "$python" -m venv .venv ;;
+  esac
   printf '%s\n' "$here" >.venv/.made-for
 fi
 if ! newer "$mark"; then
