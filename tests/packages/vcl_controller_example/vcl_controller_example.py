@@ -85,7 +85,7 @@ class Processes:
             raise AlreadyExists(f"'{definition.name}' runs already")
         self._refuse_living(definition.uid)
         command = ["/bin/sh", "-c", PROGRAM, self._mark(), definition.uid]
-        pid = os.posix_spawn(command[0], command, os.environ, setsid=True)
+        pid = os.posix_spawnp("setsid", ["setsid", *command], os.environ)  # some Pythons lack `setsid=True`
         self._write(definition.name, {**record, "pid": pid, "started": _start_time(pid), "fresh": True})
         while _state(pid) not in ("T", ""):
             await asyncio.sleep(0.005)
