@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import platform
+import sys
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
@@ -304,6 +305,9 @@ def version_info(node: str) -> dict[str, Any]:
         libvirt = metadata.version("libvirt-python")
     except metadata.PackageNotFoundError:
         libvirt = ""
+    if loaded := sys.modules.get("libvirt"):  # a binding that pip has built may be newer than its library
+        number = loaded.getVersion()
+        libvirt = f"{number // 1_000_000}.{number // 1000 % 1000}.{number % 1000}"
     return {
         "version": reconciler.__version__,
         "apiVersion": "vcl/v1",

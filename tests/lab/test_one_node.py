@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import subprocess
 from typing import Any
 
 import pytest
@@ -62,6 +63,12 @@ def test_a_yaml_file_becomes_a_booted_guest_that_outlives_restarts(node: Any) ->
     node.until(lambda: node.get("vm", "first") == {}, what="first is gone")
     assert node.qemus("first") == []
     assert (node.images / "first.data.qcow2").exists()
+
+
+def test_the_version_of_libvirt_is_the_hosts_whatever_its_binding_says(node: Any) -> None:
+    node.start()
+    installed = subprocess.run(["virsh", "--version"], capture_output=True, text=True, check=True).stdout
+    assert f'"libvirt": "{installed.strip()}"' in node.vcl("version", "-o", "json").stdout
 
 
 def test_a_stop_is_graceful_and_a_forced_one_is_not(node: Any) -> None:
