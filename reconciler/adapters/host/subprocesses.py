@@ -103,9 +103,14 @@ async def _tell(stream: asyncio.StreamWriter | None, input: bytes | None) -> Non
 
 
 async def _kill(process: asyncio.subprocess.Process) -> None:
-    """Kill the whole group; then collect its leader."""
+    """Kill the whole group; then collect its leader, and close the pipes. asyncio leaves them open for as
+    long as another process holds them or output is unread, and has no public way to close them."""
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(process.pid, signal.SIGKILL)
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(LAST_WORDS_SECONDS):
-            await process.wait()
+    try:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(LAST_WORDS_SECONDS):
+                await process.wait()
+    finally:
+        process._transport.close()  # type: ignore[attr-defined]
+    await asyncio.sleep(0)  # the loop does the closing

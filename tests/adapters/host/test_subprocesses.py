@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import gc
 import os
+import signal
 import sys
 from pathlib import Path
 
@@ -41,6 +42,23 @@ async def test_a_deadline_ends_the_program_and_its_children(tmp_path: Path) -> N
     with pytest.raises(TimeoutError):
         await run(["/bin/sh", "-c", script], timeout=2.0)
     await _all_end(pids.read_text().split())
+
+
+async def test_a_call_that_failed_leaves_no_pipe_open_even_if_another_process_holds_it() -> None:
+    holder = []
+
+    def refuse(piece: bytes) -> None:
+        holder.append(int(piece))
+        raise ValueError("not wanted")
+
+    before = _pipes()
+    script = "setsid sh -c 'echo $$; exec sleep 600' & wait"
+    try:
+        with pytest.raises(ValueError, match="not wanted"):
+            await run(["/bin/sh", "-c", script], timeout=30.0, on_output=refuse)
+        assert _pipes() <= before
+    finally:
+        os.kill(holder[0], signal.SIGKILL)
 
 
 async def test_a_cancelled_call_ends_the_program(tmp_path: Path) -> None:
@@ -91,6 +109,11 @@ async def _all_end(pids: list[str]) -> None:
     async with asyncio.timeout(30.0):
         while any(_lives(int(pid)) for pid in pids):
             await asyncio.sleep(0.02)
+
+
+def _pipes() -> set[str]:
+    """The numbers of this process's descriptors that are pipes."""
+    return {each.name for each in Path("/proc/self/fd").iterdir() if each.is_fifo()}
 
 
 def _lives(pid: int) -> bool:
