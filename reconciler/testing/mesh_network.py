@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from reconciler.adapters.host.clock import SystemClock, SystemIds
+from reconciler.adapters.host.event_loop import stop_accepting
 from reconciler.adapters.membership import MeshOptions, MeshTransport, TlsFiles
 from reconciler.adapters.membership.trust.options import Limits
 from reconciler.ports.clock import Clock
@@ -92,6 +93,7 @@ class Relay:
     async def close(self) -> None:
         """Refuse connections, and break those that exist."""
         if self._server is not None:
+            await stop_accepting(*self._server.sockets)
             self._server.close()
         for task in list(self._tasks):
             task.cancel()

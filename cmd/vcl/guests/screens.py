@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 import aiohttp
 
+from reconciler.adapters.host.event_loop import stop_accepting
 from reconciler.resources.errors import VclError
 from vcl.api.client import Client
 from vcl.api.session import complain
@@ -48,6 +49,7 @@ async def _forward(find: Callable[[], Client], path: str, name: str, port: int) 
     print(f"127.0.0.1:{server.sockets[0].getsockname()[1]}", flush=True)
     print(f"leads to the screen of {name} until Ctrl-C", file=sys.stderr, flush=True)
     await ended.wait()
+    await stop_accepting(*server.sockets)
     server.close()
     return 0
 

@@ -4,7 +4,9 @@ the exit."""
 from __future__ import annotations
 
 import asyncio
+import socket
 import threading
+from asyncio.trsock import TransportSocket
 from collections.abc import Callable
 
 
@@ -48,3 +50,15 @@ async def first_of(*events: asyncio.Event) -> None:
         for task in waits:
             task.cancel()
         await asyncio.gather(*waits, return_exceptions=True)
+
+
+async def stop_accepting(*listeners: socket.socket | TransportSocket) -> None:
+    """Call it before their servers are closed: afterwards each connection that was taken has its handler.
+
+    asyncio needs three turns of the loop from accepting to the handler. A server that is closed in the first
+    leaves the connection open, with nobody to answer or close it.
+    """
+    for listener in listeners:
+        asyncio.get_running_loop().remove_reader(listener)
+    for _ in range(3):
+        await asyncio.sleep(0)

@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol, runtime_checkable
 
+from reconciler.adapters.host.event_loop import stop_accepting
 from reconciler.adapters.http_api.messages.errors import status_of
 from reconciler.adapters.http_api.sockets import Bound, bind
 from reconciler.loops.status.object_views import dump_json
@@ -83,10 +84,11 @@ class NodeSockets:
                 await self._follow(frozenset(members))
                 await asyncio.sleep(self._look)
         finally:
-            for name in list(self._open):
-                self._close(name)
-            for stream in self._streams:
-                stream.cancel()
+            try:
+                await self._close(*self._open)
+            finally:
+                for stream in self._streams:
+                    stream.cancel()
             await asyncio.gather(*self._streams, return_exceptions=True)
 
     def _sweep(self) -> None:
@@ -95,8 +97,8 @@ class NodeSockets:
             left.unlink(missing_ok=True)
 
     async def _follow(self, members: frozenset[str]) -> None:
-        for name in sorted(self._open.keys() - members):
-            self._close(name)
+        if left := self._open.keys() - members:
+            await self._close(*left)
         for name in sorted(members - self._open.keys()):
             path = Path(socket_of(str(self._own), name))
             try:
@@ -112,10 +114,14 @@ class NodeSockets:
             self._open[name] = _Open(bound=bound, server=server)
             await server.start_serving()  # not before: cancelled here, it is known and closed
 
-    def _close(self, name: str) -> None:
-        gone = self._open.pop(name)
-        gone.server.close()
-        gone.bound.remove()
+    async def _close(self, *names: str) -> None:
+        gone = [self._open.pop(name) for name in names]
+        try:
+            await stop_accepting(*(each.bound.socket for each in gone))
+        finally:
+            for each in gone:
+                each.server.close()
+                each.bound.remove()
 
     async def _serve(self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from aiohttp import web
 
+from reconciler.adapters.host.event_loop import stop_accepting
 from reconciler.resources.errors import AlreadyExists, InvalidInput, VclError
 
 log = logging.getLogger(__name__)
@@ -68,12 +69,20 @@ async def serve(
         runner = web.AppRunner(app, access_log=None, auto_decompress=False, shutdown_timeout=SHUTDOWN_SECONDS)
         app.on_cleanup.append(remove)
         await runner.setup()
-        await web.SockSite(runner, bound.socket, backlog=BACKLOG).start()
+        await _Site(runner, bound.socket, backlog=BACKLOG).start()
     except BaseException:
         bound.socket.close()
         raise
     log.info("the API is at %s", path)
     return runner
+
+
+class _Site(web.SockSite):
+    async def stop(self) -> None:
+        try:
+            await stop_accepting(self._sock)
+        finally:
+            await super().stop()
 
 
 def _group_id(group: str | None) -> int:
