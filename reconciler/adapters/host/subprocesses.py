@@ -14,6 +14,7 @@ import functools
 import os
 import shutil
 import signal
+from asyncio.subprocess import Process
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -45,26 +46,44 @@ async def run(
     `input` is what it reads, nothing by default; `on_output` sees each piece of standard output. Raises
     TimeoutError, or OSError when the program cannot be started.
     """
-    process = await asyncio.create_subprocess_exec(
+    process = await _start(command, fed=input is not None)
+    try:
+        if process.stdin is not None and input is not None:
+            process.stdin.write(input)
+            process.stdin.close()
+        async with asyncio.timeout(timeout):
+            output, errors, status = await asyncio.gather(
+                _drain(process.stdout, on_output), _drain(process.stderr, None), process.wait()
+            )
+    except BaseException:
+        await _kill(process)
+        raise
+    await _close(process)
+    return Finished(status=status, output=output, errors=errors)
+
+
+async def _start(command: Sequence[str], *, fed: bool) -> Process:
+    """A cancellation waits the few turns until the pipes are connected. asyncio, cancelled before that, kills
+    the program without its children and leaves pipes open."""
+    start = asyncio.create_subprocess_exec(
         *bound(command),
-        stdin=asyncio.subprocess.DEVNULL if input is None else asyncio.subprocess.PIPE,
+        stdin=asyncio.subprocess.PIPE if fed else asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
         start_new_session=True,
         env={**os.environ, "LC_ALL": "C", "LANGUAGE": "C"},
     )
-    try:
-        async with asyncio.timeout(timeout):
-            output, errors, status, _ = await asyncio.gather(
-                _drain(process.stdout, on_output),
-                _drain(process.stderr, None),
-                process.wait(),
-                asyncio.shield(_tell(process.stdin, input)),
-            )
-    except BaseException:
-        await _kill(process)
-        raise
-    return Finished(status=status, output=output, errors=errors)
+    starting, cancelled = asyncio.create_task(start, eager_start=True), None
+    while not starting.done():
+        try:
+            await asyncio.wait({starting})
+        except asyncio.CancelledError as error:
+            cancelled = error
+    if cancelled is None:
+        return starting.result()
+    if starting.exception() is None:
+        await _kill(starting.result())
+    raise cancelled
 
 
 def bound(command: Sequence[str]) -> list[str]:
@@ -91,20 +110,8 @@ async def _drain(stream: asyncio.StreamReader | None, on_output: Callable[[bytes
     return kept.decode("utf-8", "replace")
 
 
-async def _tell(stream: asyncio.StreamWriter | None, input: bytes | None) -> None:
-    """A program that does not read to the end is none the worse for it. The end of the pipe is always waited
-    for, also of a program that is killed: else asyncio of Python 3.11.2 logs its break as an error."""
-    if stream is None or input is None:
-        return
-    stream.write(input)
-    stream.close()
-    with contextlib.suppress(ConnectionError):
-        await stream.wait_closed()
-
-
-async def _kill(process: asyncio.subprocess.Process) -> None:
-    """Kill the whole group; then collect its leader, and close the pipes. asyncio leaves them open for as
-    long as another process holds them or output is unread, and has no public way to close them."""
+async def _kill(process: Process) -> None:
+    """Kill the whole group; then collect its leader."""
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(process.pid, signal.SIGKILL)
     try:
@@ -112,5 +119,13 @@ async def _kill(process: asyncio.subprocess.Process) -> None:
             async with asyncio.timeout(LAST_WORDS_SECONDS):
                 await process.wait()
     finally:
-        process._transport.close()  # type: ignore[attr-defined]
+        await _close(process)
+
+
+async def _close(process: Process) -> None:
+    """asyncio leaves the pipes open for as long as another process holds them or something in them is unread,
+    and has no public way to close them all."""
+    if process.stdin is not None and process.stdin.transport.get_write_buffer_size():
+        process.stdin.transport.abort()
+    process._transport.close()  # type: ignore[attr-defined]
     await asyncio.sleep(0)  # the loop does the closing

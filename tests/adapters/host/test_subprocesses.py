@@ -6,6 +6,7 @@ import gc
 import os
 import signal
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -36,6 +37,13 @@ async def test_input_that_is_not_read_leaves_no_error_in_the_log(command, timeou
     assert [record.message for record in caplog.records if record.levelname == "ERROR"] == []
 
 
+async def test_a_program_that_has_ended_is_not_waited_for_since_another_holds_its_unread_input() -> None:
+    before, script = _pipes(), "exec 3<&0; sleep 600 > /dev/null 2>&1 & echo $!"
+    done = await run(["/bin/sh", "-c", script], timeout=30.0, input=bytes(KEPT))
+    os.kill(int(done.output), signal.SIGKILL)
+    assert _pipes() <= before
+
+
 async def test_a_deadline_ends_the_program_and_its_children(tmp_path: Path) -> None:
     pids = tmp_path / "pids"
     script = f"sleep 600 & echo $! $$ > {pids}; wait"
@@ -52,10 +60,10 @@ async def test_a_call_that_failed_leaves_no_pipe_open_even_if_another_process_ho
         raise ValueError("not wanted")
 
     before = _pipes()
-    script = "setsid sh -c 'echo $$; exec sleep 600' & wait"
+    script = "exec 3<&0; setsid sh -c 'echo $$; exec sleep 600' & wait"
     try:
         with pytest.raises(ValueError, match="not wanted"):
-            await run(["/bin/sh", "-c", script], timeout=30.0, on_output=refuse)
+            await run(["/bin/sh", "-c", script], timeout=30.0, on_output=refuse, input=bytes(KEPT))
         assert _pipes() <= before
     finally:
         os.kill(holder[0], signal.SIGKILL)
@@ -77,6 +85,30 @@ async def test_a_cancelled_call_ends_the_program(tmp_path: Path) -> None:
     with pytest.raises(asyncio.CancelledError):
         await task
     assert not _lives(pid[0])
+
+
+@pytest.mark.parametrize("again", [False, True], ids=["once", "in each turn"])
+@pytest.mark.parametrize("turns", range(1, 14))
+async def test_a_call_that_is_cancelled_at_its_start_leaves_no_child_and_no_pipe(tmp_path, turns, again):
+    before, pids = _pipes(), tmp_path / "pids"
+    script = f"exec 3<&0; sleep 600 & echo $! $$ > {pids}; wait"
+    task = asyncio.create_task(run(["/bin/sh", "-c", script], timeout=None, input=bytes(KEPT)))
+    for _ in range(turns):
+        await asyncio.sleep(0)
+    child, program = _holding_up_the_loop(pids).split()
+    try:
+        task.cancel()
+        while not task.done():
+            await asyncio.sleep(0)
+            if again:
+                task.cancel()
+        assert task.cancelled()
+        assert _pipes() <= before
+        await _all_end([child])
+    finally:
+        if _lives(int(child)):
+            os.kill(int(child), signal.SIGKILL)
+        await _is_collected(program)
 
 
 async def test_a_program_is_killed_with_the_process_that_started_it(tmp_path: Path) -> None:
@@ -109,6 +141,23 @@ async def _all_end(pids: list[str]) -> None:
     async with asyncio.timeout(30.0):
         while any(_lives(int(pid)) for pid in pids):
             await asyncio.sleep(0.02)
+
+
+async def _is_collected(pid: str) -> None:
+    """A call that is cancelled twice leaves that to the loop, which has to outlive it."""
+    async with asyncio.timeout(30.0):
+        while Path("/proc", pid).exists():
+            await asyncio.sleep(0.02)
+    await asyncio.sleep(0.02)
+
+
+def _holding_up_the_loop(file: Path) -> str:
+    """The line that a program writes there; the loop makes no turn meanwhile, as on a busy machine."""
+    ends = time.monotonic() + 30.0
+    while not (file.exists() and file.read_text()):
+        assert time.monotonic() < ends
+        time.sleep(0.005)
+    return file.read_text()
 
 
 def _pipes() -> set[str]:
