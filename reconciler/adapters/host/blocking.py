@@ -17,8 +17,8 @@ WORKERS = 4
 class Workers:
     """A few threads that are started when they are first needed."""
 
-    def __init__(self, name: str) -> None:
-        self._pool = ThreadPoolExecutor(max_workers=WORKERS, thread_name_prefix=name)
+    def __init__(self, name: str, *, threads: int = WORKERS) -> None:
+        self._pool = ThreadPoolExecutor(max_workers=threads, thread_name_prefix=name)
 
     async def call[T](self, work: Callable[[], T], *, timeout: float | None) -> T:
         """The result of `work`. Raises TimeoutError after `timeout` seconds; the work may still be done."""

@@ -8,6 +8,7 @@ from typing import Any
 
 import libvirt
 
+from reconciler.adapters.host.blocking import Workers
 from reconciler.adapters.libvirt.connection import options, secrets
 from reconciler.adapters.libvirt.connection.hints import Ends, Hints
 from reconciler.adapters.libvirt.connection.link import Link
@@ -93,6 +94,7 @@ class LibvirtController:
         self.host: Host | None = self._host
         self._usage = UsageReader(self._link)
         self._tpms = TpmFiles(root=parsed.tpm_dir)
+        self._in_order = Workers("tpm", threads=1)
 
     async def open(self) -> None:
         """See Controller. Returns after five seconds at most; connecting goes on."""
@@ -132,11 +134,18 @@ class LibvirtController:
 
     async def tpm(self, uid: str, *, timeout: float) -> Mapping[str, bytes]:
         """See TpmKeeper."""
-        return await _beside(timeout, self._tpms.read, uid)
+        return await self._beside(lambda: self._tpms.read(uid), timeout)
 
     async def put_tpm(self, uid: str, files: Mapping[str, bytes], *, timeout: float) -> None:
         """See TpmKeeper."""
-        await _beside(timeout, self._tpms.write, uid, files)
+        await self._beside(lambda: self._tpms.write(uid, files), timeout)
+
+    async def _beside[T](self, work: Callable[[], T], timeout: float) -> T:
+        """The work with files, on a thread. Raises ControllerUnavailable when it takes longer."""
+        try:
+            return await self._in_order.call(work, timeout=timeout)
+        except TimeoutError as error:
+            raise ControllerUnavailable(f"this host's files do not answer within {timeout:g} s") from error
 
     def _watch(self, connection: libvirt.virConnect) -> list[int]:
         watched = [
@@ -174,12 +183,3 @@ class LibvirtController:
             self._hints.publish(ControllerEvent(what="connected"))
         else:
             self._ends.forget_running()
-
-
-async def _beside[**P, T](timeout: float, work: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:
-    """The work with files, on a thread. Raises ControllerUnavailable when it takes longer."""
-    try:
-        async with asyncio.timeout(timeout):
-            return await asyncio.to_thread(work, *args, **named)
-    except TimeoutError as error:
-        raise ControllerUnavailable(f"this host's files do not answer within {timeout:g} s") from error

@@ -25,7 +25,7 @@ class StoppedFile:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._path = root / NAME
-        self._workers = Workers("stopped-list")
+        self._workers = Workers("stopped-list", threads=1)
 
     async def read(self) -> frozenset[str]:
         """See StoppedList."""

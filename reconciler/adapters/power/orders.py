@@ -6,10 +6,10 @@ when the power returns.
 
 from __future__ import annotations
 
-import asyncio
 import json
 from pathlib import Path
 
+from reconciler.adapters.host.blocking import Workers
 from reconciler.adapters.host.durable import save_text
 from reconciler.resources.codec import decode, encode
 from reconciler.resources.errors import InvalidInput, VclError
@@ -21,6 +21,7 @@ class PowerOrdersFile:
 
     def __init__(self, path: Path) -> None:
         self._path = path
+        self._in_order = Workers("power-orders", threads=1)
 
     def load(self) -> PowerMemory:
         """See OrderBook."""
@@ -39,4 +40,5 @@ class PowerOrdersFile:
 
     async def save(self, memory: PowerMemory) -> None:
         """See OrderBook."""
-        await asyncio.to_thread(save_text, self._path, json.dumps(encode(memory)))
+        text = json.dumps(encode(memory))
+        await self._in_order.call(lambda: save_text(self._path, text), timeout=None)

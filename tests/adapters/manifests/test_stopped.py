@@ -7,6 +7,7 @@ import pytest
 from reconciler.adapters.manifests.stopped import StoppedFile
 from reconciler.planning.manifests.marker import MARKER_FILE
 from reconciler.resources.errors import ManifestDirectoryError
+from tests.adapters.holding import Held
 
 
 def read(root):
@@ -36,3 +37,14 @@ def test_nothing_is_written_into_a_directory_that_is_not_the_manifests(tmp_path)
     with pytest.raises(ManifestDirectoryError, match="not mounted"):
         asyncio.run(StoppedFile(tmp_path).write({"web"}))
     assert list(tmp_path.iterdir()) == []
+
+
+async def test_a_write_that_was_given_up_does_not_undo_a_later_one(tmp_path, monkeypatch):
+    (tmp_path / MARKER_FILE).write_text("id\n")
+    file = StoppedFile(tmp_path)
+    async with Held(monkeypatch, file, "_write") as disk:
+        (await disk.begin(file.write({"web"}))).cancel()
+        later = asyncio.create_task(file.write({"web", "db"}))
+        await disk.outlasts(later)
+    await later
+    assert await file.read() == {"web", "db"}

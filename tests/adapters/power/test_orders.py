@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
+from reconciler.adapters.power import orders
 from reconciler.adapters.power.orders import PowerOrdersFile
 from reconciler.planning.power.orders import InForce, in_force, started
 from reconciler.resources.errors import VclError
 from reconciler.resources.shutdowns import PowerMemory, PowerOrders, ShutdownOrder
+from tests.adapters.holding import Held
 
 ORDER = ShutdownOrder(id="a", deadline=300.0, reason="battery", power_off=True)
 KNOWN = PowerMemory(known=PowerOrders(orders=(ORDER,)), under_way=("a",), boot_id="b")
@@ -32,6 +35,16 @@ async def test_a_save_that_was_cut_leaves_what_was_there(tmp_path: Path) -> None
     assert file.load() == KNOWN
     await file.save(ENDED)
     assert file.load() == ENDED
+
+
+async def test_a_save_whose_caller_has_left_does_not_undo_a_later_one(tmp_path, monkeypatch):
+    file = PowerOrdersFile(tmp_path / "power.json")
+    async with Held(monkeypatch, orders, "save_text") as disk:
+        (await disk.begin(file.save(PowerMemory()))).cancel()
+        later = asyncio.create_task(file.save(KNOWN))
+        await disk.outlasts(later)
+    await later
+    assert file.load() == KNOWN
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"known": {"orders": [{"id": 1}]}}', "\x00" * 40])
