@@ -42,12 +42,14 @@ class SnapshotPool(Protocol):
 
     async def announce(self, image: str, name: str, *, timeout: float) -> None:
         """That the image is to become what it was: `inspect` tells it (`reverting`) until `revert` is done,
-        so that nobody starts on half of it."""
+        so that nobody starts on half of it. A write that has begun is waited for beyond `timeout`: one that
+        came after the VM's start would have its next start undo all that it has written."""
         ...
 
     async def revert(self, image: str, name: str, progress: Progress) -> None:
         """Make the image again what it was, size included; it keeps its identity. ImageInUse when somebody
-        has it open. One that was broken off leaves neither state: it is to be repeated."""
+        has it open. One that was broken off leaves neither state: it is to be repeated. However often its
+        task is cancelled, it ends only when nothing writes any more."""
         ...
 
 

@@ -19,6 +19,7 @@ import rados
 
 from reconciler.adapters.ceph.answers import values
 from reconciler.adapters.ceph.connecting import connect
+from reconciler.adapters.host.event_loop import forget
 from reconciler.resources.errors import FenceFailed
 
 ANSWER = 5
@@ -86,7 +87,7 @@ class MonCommands:
                 await asyncio.wait({future})  # not `shield`, which logs a late error
             return future.result()
         except BaseException as error:
-            future.add_done_callback(_forget)
+            future.add_done_callback(forget)
             if isinstance(error, TimeoutError):
                 raise _NoAnswer("Ceph does not answer", cure="look at `ceph status`") from error
             raise
@@ -189,8 +190,3 @@ def _first(output: bytes) -> Any:
 
 class _NoAnswer(FenceFailed):
     """Worth another attempt at once."""
-
-
-def _forget(future: asyncio.Future[Any]) -> None:
-    if not future.cancelled():
-        future.exception()

@@ -6,7 +6,6 @@ PoolUnavailable. How files become images, and what keeps a name from meaning hal
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
 import shlex
@@ -29,6 +28,7 @@ from reconciler.adapters.disks.holders import holders
 from reconciler.adapters.disks.identity import identity
 from reconciler.adapters.disks.qemu_img import QemuImg
 from reconciler.adapters.host.blocking import Workers
+from reconciler.adapters.host.event_loop import to_the_end
 from reconciler.ports.backup_runner import BackupReader
 from reconciler.ports.disks import NetworkImages, Progress
 from reconciler.resources.errors import (
@@ -119,7 +119,7 @@ class DirectoryBackend:
             info = await self._call(lambda: self._directory.publish(partial, image, chosen), None)
         except BaseException:
             with contextlib.suppress(DiskError):
-                await asyncio.shield(self._call(lambda: self._directory.discard(partial)))
+                await to_the_end(self._call(lambda: self._directory.discard(partial)))
             raise
         progress(1.0)
         return info
@@ -198,7 +198,7 @@ class DirectoryBackend:
         await self._call(lambda: self._snapshots.drop(image, name), timeout)
 
     async def announce(self, image: str, name: str, *, timeout: float) -> None:
-        await self._call(lambda: self._snapshots.announce(image, name), timeout)
+        await self._copiers.call_to_the_end(lambda stop: self._snapshots.announce(image, name))
 
     async def revert(self, image: str, name: str, progress: Progress) -> None:
         await self._refuse_held(image, await self._existing(image, FILE_SECONDS), FILE_SECONDS, "reverted")
@@ -251,7 +251,7 @@ class DirectoryBackend:
                 await self._qemu_img.copy(raw, DiskFormat.RAW, path, format, lambda done: None)
         finally:
             if raw != path:
-                await asyncio.shield(self._call(lambda: self._directory.discard(os.path.basename(raw))))
+                await to_the_end(self._call(lambda: self._directory.discard(os.path.basename(raw))))
 
     async def _copy(
         self, source: Source, path: str, format: DiskFormat, size: int | None, progress: Progress

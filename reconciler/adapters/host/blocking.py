@@ -11,11 +11,14 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
+from reconciler.adapters.host.event_loop import to_the_end
+
 WORKERS = 4
 
 
 class Workers:
-    """A few threads that are started when they are first needed."""
+    """A few threads that are started when they are first needed. With one, calls are carried out in their
+    order: none that was given up can overtake a later one."""
 
     def __init__(self, name: str, *, threads: int = WORKERS) -> None:
         self._pool = ThreadPoolExecutor(max_workers=threads, thread_name_prefix=name)
@@ -31,16 +34,7 @@ class Workers:
         and its end is awaited before the cancellation goes on: nothing is still at work afterwards."""
         stop = threading.Event()
         future = asyncio.get_running_loop().run_in_executor(self._pool, work, stop)
-        try:
-            await asyncio.wait({future})  # not `shield`, which logs a late error
-            return future.result()
-        except asyncio.CancelledError:
-            stop.set()
-            while not future.done():
-                await asyncio.wait({future})
-            if not future.cancelled():
-                future.exception()
-            raise
+        return await to_the_end(future, stop.set)
 
     def close(self) -> None:
         """Let the threads end when they can."""

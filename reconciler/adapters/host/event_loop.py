@@ -7,7 +7,7 @@ import asyncio
 import socket
 import threading
 from asyncio.trsock import TransportSocket
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 
 def post(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> None:
@@ -39,6 +39,28 @@ async def in_thread[T](function: Callable[[], T], *, name: str) -> T:
 
     threading.Thread(target=body, name=name, daemon=True).start()
     return await done
+
+
+async def to_the_end[T](work: Awaitable[T], stop: Callable[[], None] = lambda: None) -> T:
+    """The result of work that nobody may take for ended before it is. However often this task is cancelled,
+    it only calls `stop`; the cancellation goes on when the work has ended, whatever came of that."""
+    future, cancelled = asyncio.ensure_future(work), None
+    while not future.done():
+        try:
+            await asyncio.wait({future})
+        except asyncio.CancelledError as error:
+            cancelled = error
+            stop()
+    if cancelled is None:
+        return future.result()
+    forget(future)
+    raise cancelled
+
+
+def forget[T](ended: asyncio.Future[T]) -> None:
+    """Nobody waits for it any more, so its error is no news for the log."""
+    if not ended.cancelled():
+        ended.exception()
 
 
 async def first_of(*events: asyncio.Event) -> None:

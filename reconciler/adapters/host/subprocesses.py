@@ -18,6 +18,8 @@ from asyncio.subprocess import Process
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from reconciler.adapters.host.event_loop import to_the_end
+
 KEPT = 1 << 20
 """How many bytes of each output are kept; the rest is read and dropped."""
 
@@ -73,17 +75,13 @@ async def _start(command: Sequence[str], *, fed: bool) -> Process:
         start_new_session=True,
         env={**os.environ, "LC_ALL": "C", "LANGUAGE": "C"},
     )
-    starting, cancelled = asyncio.create_task(start, eager_start=True), None
-    while not starting.done():
-        try:
-            await asyncio.wait({starting})
-        except asyncio.CancelledError as error:
-            cancelled = error
-    if cancelled is None:
-        return starting.result()
-    if starting.exception() is None:
-        await _kill(starting.result())
-    raise cancelled
+    starting = asyncio.create_task(start, eager_start=True)
+    try:
+        return await to_the_end(starting)
+    except asyncio.CancelledError:
+        if starting.exception() is None:
+            await _kill(starting.result())
+        raise
 
 
 def bound(command: Sequence[str]) -> list[str]:

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
+from reconciler.adapters.host.event_loop import forget
 from reconciler.adapters.host.files import (
     Changed,
     create,
@@ -160,9 +161,12 @@ class LocalManifestDirectory:
 
     async def _run[T](self, work: Callable[[], T], timeout: float) -> T:
         future = self._threads.submit(work)
+        done = asyncio.wrap_future(future)
+        done.add_done_callback(forget)
         try:
             async with asyncio.timeout(timeout):
-                return await asyncio.shield(asyncio.wrap_future(future))
+                await asyncio.wait({done})  # not `shield`, which logs a late error
+            return done.result()
         except TimeoutError as error:
             self._stuck = future  # type: ignore[assignment]
             raise ManifestDirectoryError(

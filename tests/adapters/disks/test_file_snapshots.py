@@ -1,5 +1,6 @@
 """Snapshots of real files: where the file system lets copies share their blocks, and where it does not."""
 
+import asyncio
 import os
 import subprocess
 import tempfile
@@ -9,8 +10,10 @@ from pathlib import Path
 import pytest
 
 from reconciler.adapters.disks.directory import DirectoryBackend
+from reconciler.adapters.disks.file_snapshots import FileSnapshots
 from reconciler.resources.images import Blank
 from reconciler.resources.virtualmachine import DiskFormat
+from tests.adapters.holding import Held
 
 MIB = 1 << 20
 
@@ -75,4 +78,31 @@ async def test_elsewhere_it_is_a_copy_without_the_holes(tmpfs: Path) -> None:
     assert os.stat(found.path).st_blocks * 512 < 65 * MIB
     assert len(seen) > 2
     assert seen == sorted(seen)
+    pool.close()
+
+
+async def test_a_revert_that_is_cancelled_again_and_again_ends_only_with_its_writing(tmpfs, monkeypatch):
+    """The agent cancels at each try, and gives the claim up when the task has ended."""
+    pool = DirectoryBackend(tmpfs)
+    await filled(pool)
+    await pool.take("web.root", "s", quietly)
+    async with Held(monkeypatch, os, "sendfile") as write:
+        reverting = await write.begin(pool.revert("web.root", "s", quietly))
+        for _ in range(3):
+            reverting.cancel()
+            assert await write.outlasts(reverting)
+    with pytest.raises(asyncio.CancelledError):
+        await reverting
+    pool.close()
+
+
+async def test_the_note_of_a_rollback_is_not_written_after_its_call_has_ended(tmpfs, monkeypatch):
+    """By then the VM may run on another host, and its next start would undo all that it has written."""
+    pool = DirectoryBackend(tmpfs)
+    await filled(pool)
+    await pool.take("web.root", "s", quietly)
+    async with Held(monkeypatch, FileSnapshots, "announce") as server:
+        announcing = await server.begin(pool.announce("web.root", "s", timeout=0.1))
+        assert await server.outlasts(announcing)
+    await announcing
     pool.close()

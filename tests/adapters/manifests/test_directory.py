@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import gc
 import json
 import logging
 import os
@@ -24,6 +25,7 @@ from reconciler.adapters.manifests.watch import inotify_observer
 from reconciler.planning.manifests.marker import MARKER_FILE
 from reconciler.resources.errors import ManifestDirectoryError
 from reconciler.resources.scans import Scan
+from tests.adapters.holding import Held
 
 
 @pytest.fixture
@@ -242,6 +244,21 @@ async def test_a_directory_that_hangs_does_not_stop_the_daemon(
     async with asyncio.timeout(30):
         while not (await look(directory)).complete:
             await asyncio.sleep(0.01)
+
+
+async def test_a_write_that_is_refused_after_its_caller_has_left_logs_no_traceback(
+    directory, root, monkeypatch, caplog
+):
+    (root / "web.yaml").write_text("an editor's")
+    async with Held(monkeypatch, directory, "_write") as disk:
+        writing = await disk.begin(directory.write("web.yaml", b"ours", expect=None))
+        writing.cancel()
+        await asyncio.wait({writing})
+    del writing
+    await look(directory)  # on the same thread, so after it
+    gc.collect()
+    assert (root / "web.yaml").read_text() == "an editor's"
+    assert not caplog.records
 
 
 # What editors do.

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.adapters.host.event_loop import to_the_end
 from reconciler.loops.snapshots.desk import SnapshotDesk
 from reconciler.loops.store.whereabouts import Whereabouts
 from reconciler.resources import keys
@@ -117,6 +118,31 @@ async def test_one_that_is_broken_off_is_finished_before_the_vm_starts(world: On
     await world.node.until(lambda: world.node.phase("web") == "Running")
     assert "old" in seen, "before the guest wrote again"
     assert (await world.node.snapshots.show("web")).reverting == ""
+
+
+async def test_a_vm_that_is_stopped_while_its_start_finishes_one_is_kept_until_nothing_writes(world):
+    """RBD cannot break a rollback off, and takes longer than the agent waits at one try."""
+    await kept(world)
+    await world.rbd.announce("web.root", "s", timeout=5.0)
+    begun, written, cancelled = asyncio.Event(), asyncio.Event(), asyncio.Queue()
+
+    async def revert(image, name, progress):
+        begun.set()
+        await to_the_end(written.wait(), lambda: cancelled.put_nowait(image))
+
+    world.rbd.revert = revert
+    await world.node.intend("web", Intent(run="Start", start="1"))
+    try:
+        async with asyncio.timeout(60.0):
+            await begun.wait()
+            await world.node.intend("web", Intent(run="Stop"))
+            for _ in range(3):
+                await cancelled.get()
+        assert world.node.views.claim("web").node == "r1"
+    finally:
+        written.set()
+    await world.node.until(lambda: not world.node.views.claim("web").node)
+    assert (await world.node.snapshots.show("web")).reverting == "s"
 
 
 async def test_one_that_failed_can_be_done_again_and_keeps_how_it_was_before_the_first(

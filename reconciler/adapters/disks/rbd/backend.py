@@ -15,6 +15,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, assert_never
+from weakref import WeakValueDictionary
 
 import rados
 
@@ -29,6 +30,7 @@ from reconciler.adapters.disks.rbd.errors import ceph_errors
 from reconciler.adapters.disks.rbd.images import Images
 from reconciler.adapters.disks.rbd.sources import OpenSource, file_source, image_source
 from reconciler.adapters.host.blocking import Workers
+from reconciler.adapters.host.event_loop import to_the_end
 from reconciler.ports.backup_runner import BackupReader
 from reconciler.ports.disks import NetworkImages, Progress
 from reconciler.resources.domains import GuestKey
@@ -92,7 +94,7 @@ class RbdBackend:
         self._backups = backups
         self._workers = Workers(f"rbd-{spec.pool}")
         self._copiers = Workers(f"rbd-copy-{spec.pool}")
-        self._publishing = asyncio.Lock()
+        self._turns: WeakValueDictionary[str, threading.Lock] = WeakValueDictionary()
         self._closed = False
 
     @property
@@ -116,12 +118,11 @@ class RbdBackend:
             )
         partial = await self._begin(image, operation)
         try:
-            await self._fill(partial, content, progress)
-            async with self._publishing:
-                await self._call(lambda: self._images.publish(partial, image))
+            await self._fill(image, partial, content, progress)
+            await self._in_turn(image, lambda: self._images.publish(partial, image))
         except BaseException:
             with contextlib.suppress(DiskError):
-                await asyncio.shield(self._call(lambda: self._images.discard(partial)))
+                await to_the_end(self._in_turn(image, lambda: self._images.discard(partial)))
             raise
         progress(1.0)
         return await self._existing(image, CALL_SECONDS)
@@ -228,7 +229,7 @@ class RbdBackend:
         await self._call(lambda: snapshots.drop(self._images, image, name), timeout)
 
     async def announce(self, image: str, name: str, *, timeout: float) -> None:
-        await self._call(lambda: snapshots.announce(self._images, image, name), timeout)
+        await self._copiers.call_to_the_end(lambda stop: snapshots.announce(self._images, image, name))
 
     async def revert(self, image: str, name: str, progress: Progress) -> None:
         await self._copiers.call_to_the_end(lambda stop: snapshots.revert(self._images, image, name))
@@ -264,32 +265,34 @@ class RbdBackend:
         deadline = time.monotonic() + LEFT_OVER_SECONDS
         while True:
             try:
-                return await self._call(lambda: self._images.begin(image, operation), None)
+                return await self._in_turn(image, lambda: self._images.begin(image, operation), None)
             except ImageInUse:
                 if time.monotonic() > deadline:
                     raise
                 await asyncio.sleep(1.0)
 
-    async def _fill(self, partial: str, content: Content, progress: Progress) -> None:
+    async def _fill(self, image: str, partial: str, content: Content, progress: Progress) -> None:
         match content:
             case Blank(size=size):
                 if size <= 0:
                     raise ImageInvalid(f"an image of {size} bytes cannot be made")
                 rounded = whole_sectors(size)
-                await self._call(lambda: self._images.create(partial, rounded))
+                await self._in_turn(image, lambda: self._images.create(partial, rounded))
             case CopyOf(path=origin, size=size):
                 await self._copy(partial, origin, None, size, progress)
             case CloneOf(path=origin, format=said, size=size):
                 template, least = RbdName.parse(origin), whole_sectors(size or 0)
-                found = await self._call(lambda: self._images.clone(partial, template)) if template else None
+                found = None
+                if template is not None:
+                    found = await self._in_turn(image, lambda: self._images.clone(partial, template))
                 if found is None:  # RBD clones RBD images only, and not all of them
                     await self._copy(partial, origin, said, size, progress)
                 elif least > found:
-                    await self._call(lambda: self._images.resize(partial, least))
+                    await self._in_turn(image, lambda: self._images.resize(partial, least))
             case Restored():
                 reader = require_reader(self._backups)
                 size = await self._copiers.call_to_the_end(lambda stop: reader.size(content))
-                await self._call(lambda: self._images.create(partial, whole_sectors(size)))
+                await self._in_turn(image, lambda: self._images.create(partial, whole_sectors(size)))
 
                 def write(stop: threading.Event) -> None:
                     with restored_image(self._images, partial, fresh=True) as output:
@@ -374,6 +377,17 @@ class RbdBackend:
 
     def _answers(self, where: str = "") -> contextlib.AbstractContextManager[None]:
         return ceph_errors(where or self._images.where, user=self._spec.user, pool=self._spec.pool)
+
+    async def _in_turn[T](self, image: str, work: Callable[[], T], timeout: float | None = CALL_SECONDS) -> T:
+        """A step in making that image. The thread has the lock, since it outlives a caller that gives up: a
+        removal beside a rename leaves a name that can neither be opened nor be made again."""
+        turn = self._turns.setdefault(image, threading.Lock())
+
+        def alone() -> T:
+            with turn:
+                return work()
+
+        return await self._call(alone, timeout)
 
     async def _call[T](self, work: Callable[[], T], timeout: float | None = CALL_SECONDS) -> T:
         if self._closed:

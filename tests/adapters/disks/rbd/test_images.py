@@ -16,11 +16,13 @@ from typing import Any
 import pytest
 import rbd
 
-from reconciler.adapters.disks.rbd import Clusters, RbdBackend
+from reconciler.adapters.disks.rbd import Clusters, RbdBackend, snapshots
+from reconciler.adapters.disks.rbd.images import Images
 from reconciler.ports.disks import DiskBackend
 from reconciler.resources.errors import ImageInUse, ImageInvalid, PoolUnavailable
 from reconciler.resources.images import Blank, CloneOf, CopyOf, Holder, ImageInfo, PoolCapacity
 from reconciler.resources.infrastructure import RbdPool
+from tests.adapters.holding import Held
 
 pytestmark = pytest.mark.ceph
 
@@ -227,6 +229,28 @@ async def test_what_an_operation_left_behind_is_removed_when_it_begins_again(
     rbd.RBD().create(context, left, MIB)  # as a killed daemon leaves it
     await make(backend, "a", operation="op")
     assert rbd.RBD().list(context) == ["a"]
+
+
+async def test_an_image_that_is_getting_its_name_is_not_removed_meanwhile(backend, context, monkeypatch):
+    """RBD calls both done, and leaves a name that can neither be opened nor be made again."""
+    async with Held(monkeypatch, Images, "publish") as rename:
+        making = await rename.begin(make(backend, "a"))
+        for _ in range(3):
+            making.cancel()
+            assert await rename.outlasts(making)
+    with pytest.raises(asyncio.CancelledError):
+        await making
+    assert rbd.RBD().list(context) == ["a"]
+    assert (await backend.inspect("a", timeout=SECONDS)).size == 8 * MIB
+
+
+async def test_the_note_of_a_rollback_is_not_written_after_its_call_has_ended(backend, monkeypatch):
+    await make(backend, "a")
+    await backend.take("a", "s", lambda done: None)
+    async with Held(monkeypatch, snapshots, "announce") as ceph:
+        announcing = await ceph.begin(backend.announce("a", "s", timeout=0.1))
+        assert await ceph.outlasts(announcing)
+    await announcing
 
 
 async def test_missing_rights_are_told_as_such(
