@@ -81,11 +81,18 @@ async def test_elsewhere_it_is_a_copy_without_the_holes(tmpfs: Path) -> None:
     pool.close()
 
 
-async def test_a_revert_that_is_cancelled_again_and_again_ends_only_with_its_writing(tmpfs, monkeypatch):
-    """The agent cancels at each try, and gives the claim up when the task has ended."""
+@pytest.fixture
+async def pool(tmpfs):
+    """Its image has the snapshot `s`."""
     pool = DirectoryBackend(tmpfs)
     await filled(pool)
     await pool.take("web.root", "s", quietly)
+    yield pool
+    pool.close()
+
+
+async def test_a_revert_that_is_cancelled_again_and_again_ends_only_with_its_writing(pool, monkeypatch):
+    """The agent cancels at each try, and gives the claim up when the task has ended."""
     async with Held(monkeypatch, os, "sendfile") as write:
         reverting = await write.begin(pool.revert("web.root", "s", quietly))
         for _ in range(3):
@@ -93,16 +100,11 @@ async def test_a_revert_that_is_cancelled_again_and_again_ends_only_with_its_wri
             assert await write.outlasts(reverting)
     with pytest.raises(asyncio.CancelledError):
         await reverting
-    pool.close()
 
 
-async def test_the_note_of_a_rollback_is_not_written_after_its_call_has_ended(tmpfs, monkeypatch):
+async def test_the_note_of_a_rollback_is_not_written_after_its_call_has_ended(pool, monkeypatch):
     """By then the VM may run on another host, and its next start would undo all that it has written."""
-    pool = DirectoryBackend(tmpfs)
-    await filled(pool)
-    await pool.take("web.root", "s", quietly)
     async with Held(monkeypatch, FileSnapshots, "announce") as server:
         announcing = await server.begin(pool.announce("web.root", "s", timeout=0.1))
         assert await server.outlasts(announcing)
     await announcing
-    pool.close()

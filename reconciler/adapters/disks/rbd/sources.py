@@ -15,6 +15,7 @@ from reconciler.adapters.disks.nbd import NbdReader
 from reconciler.adapters.disks.qemu_img import QemuImg
 from reconciler.adapters.disks.rbd.copying import Extent
 from reconciler.adapters.disks.rbd.images import open_at
+from reconciler.adapters.host.event_loop import forget
 from reconciler.adapters.host.subprocesses import run
 from reconciler.resources.errors import DiskError, ImageInvalid
 
@@ -63,7 +64,7 @@ async def _first(connecting: Any, serving: asyncio.Task[Any]) -> NbdReader:
     if task.done() or not serving.done():
         reader: NbdReader = await task
         return reader
-    task.add_done_callback(lambda ended: ended.cancelled() or ended.exception())
+    task.add_done_callback(forget)
     try:
         ended = serving.result()
     except OSError as error:

@@ -8,6 +8,7 @@ from typing import Any
 
 from aiohttp import web
 
+from reconciler.adapters.host.event_loop import forget
 from reconciler.adapters.http_api.messages import requests
 from reconciler.adapters.http_api.messages.errors import BadRequest, json_response
 from reconciler.adapters.http_api.messages.services import SERVICES
@@ -61,7 +62,7 @@ async def in_time(work: Awaitable[Any], far: Callable[[], Work | None]) -> web.S
     done, _ = await asyncio.wait({task}, timeout=LONGEST)
     if done:
         return json_response(encode(task.result()) or {})
-    task.add_done_callback(lambda ended: ended.cancelled() or ended.exception())
+    task.add_done_callback(forget)
     return json_response({"work": encode(far())}, status=202)
 
 
