@@ -42,7 +42,7 @@ class Pools:
             made = self._made.get(name)
             if made is None or made[0] != spec:
                 if made is not None:
-                    made[1].close()
+                    self._made.pop(name)[1].close()
                 try:
                     made = (spec, self._factory(name, spec))
                 except VclError as error:
