@@ -101,7 +101,8 @@ class DiskBackend(Protocol):
     async def trash(self, image: str, *, timeout: float) -> str | None:
         """Put it aside, recoverable by a person: the command that brings it back. None when it is absent.
         Raises ImageInUse, and HasClones for those that the pool can see: whoever calls has looked whether
-        images of other pools are built on it (the records under `base/`)."""
+        images of other pools are built on it (the records under `base/`). A move that has begun is waited for
+        beyond `timeout`: one that came after its claim's end could take a new image of that name."""
         ...
 
     async def identify(self, path: str, *, timeout: float) -> str:

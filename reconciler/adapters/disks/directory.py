@@ -116,7 +116,7 @@ class DirectoryBackend:
         try:
             await self._fill(str(self._directory.path / partial), chosen, content, progress)
             # Without a deadline: a large image takes as long to reach the disk as it takes.
-            info = await self._call(lambda: self._directory.publish(partial, image, chosen), None)
+            info = await self._call(lambda: self._directory.publish(partial, image, chosen), None, image)
         except BaseException:
             with contextlib.suppress(DiskError):
                 await to_the_end(self._call(lambda: self._directory.discard(partial)))
@@ -141,7 +141,7 @@ class DirectoryBackend:
         return await self._existing(image, timeout)
 
     async def trash(self, image: str, *, timeout: float) -> str | None:
-        info = await self.inspect(image, timeout=timeout)
+        info = await self._call(lambda: self._directory.inspect(image), timeout, image)
         if info is None:
             return None
         await self._refuse_held(image, info, timeout, "put aside")
@@ -150,7 +150,7 @@ class DirectoryBackend:
             raise HasClones(
                 f"the image '{image}' is the template of {', '.join(clones)}", cure="delete those first"
             )
-        aside = await self._call(lambda: self._directory.trash(image), timeout)
+        aside = await self._call(lambda: self._directory.trash(image), timeout, image, see_through=True)
         return f"mv -n {shlex.quote(aside)} {shlex.quote(info.path)}" if aside is not None else None
 
     async def identify(self, path: str, *, timeout: float) -> str:
@@ -181,28 +181,28 @@ class DirectoryBackend:
         return await self._call(lambda: self._snapshots.shares(image), timeout)
 
     async def take(self, image: str, name: str, progress: Progress) -> None:
-        await self._copiers.call_to_the_end(lambda stop: self._snapshots.take(image, name, progress, stop))
+        await self._to_the_end(lambda stop: self._snapshots.take(image, name, progress, stop), image)
 
     async def begin(self, image: str, name: str, *, timeout: float) -> ImageInfo:
         """See CopiedPool."""
-        return await self._call(lambda: self._snapshots.begin(image, name), timeout)
+        return await self._call(lambda: self._snapshots.begin(image, name), timeout, image)
 
     async def finish(self, image: str, name: str) -> None:
         """See CopiedPool."""
-        await self._call(lambda: self._snapshots.finish(image, name), None)
+        await self._call(lambda: self._snapshots.finish(image, name), None, image)
 
     async def note(self, image: str, name: str, note: str, *, timeout: float) -> None:
-        await self._call(lambda: self._snapshots.note(image, name, note), timeout)
+        await self._call(lambda: self._snapshots.note(image, name, note), timeout, image)
 
     async def drop(self, image: str, name: str, *, timeout: float) -> None:
-        await self._call(lambda: self._snapshots.drop(image, name), timeout)
+        await self._call(lambda: self._snapshots.drop(image, name), timeout, image)
 
     async def announce(self, image: str, name: str, *, timeout: float) -> None:
-        await self._copiers.call_to_the_end(lambda stop: self._snapshots.announce(image, name))
+        await self._to_the_end(lambda stop: self._snapshots.announce(image, name), image)
 
     async def revert(self, image: str, name: str, progress: Progress) -> None:
         await self._refuse_held(image, await self._existing(image, FILE_SECONDS), FILE_SECONDS, "reverted")
-        await self._copiers.call_to_the_end(lambda stop: self._snapshots.revert(image, name, progress, stop))
+        await self._to_the_end(lambda stop: self._snapshots.revert(image, name, progress, stop), image)
 
     # Parts.
 
@@ -284,9 +284,21 @@ class DirectoryBackend:
                 cure="stop that first",
             )
 
-    async def _call[T](self, work: Callable[[], T], timeout: float | None = FILE_SECONDS) -> T:
+    async def _to_the_end(self, work: Callable[[threading.Event], None], changed: str) -> None:
+        await self._copiers.call_to_the_end(work, about=self._directory.path / changed)
+
+    async def _call[T](
+        self,
+        work: Callable[[], T],
+        timeout: float | None = FILE_SECONDS,
+        changed: str = "",
+        *,
+        see_through: bool = False,
+    ) -> T:
+        """Calls that change one image take turns: one that comes late finds by its name what came since."""
+        about = self._directory.path / changed if changed else None
         try:
-            return await self._workers.call(work, timeout=timeout)
+            return await self._workers.call(work, timeout=timeout, about=about, see_through=see_through)
         except TimeoutError as error:
             path = self._directory.path
             cure = "look at the storage below the pool (a dead NFS server?)"

@@ -41,7 +41,7 @@ async def in_thread[T](function: Callable[[], T], *, name: str) -> T:
     return await done
 
 
-async def to_the_end[T](work: Awaitable[T], stop: Callable[[], None] = lambda: None) -> T:
+async def to_the_end[T](work: Awaitable[T], stop: Callable[[], object] = lambda: None) -> T:
     """The result of work that nobody may take for ended before it is. However often this task is cancelled,
     it only calls `stop`; the cancellation goes on when the work has ended, whatever came of that."""
     future, cancelled = asyncio.ensure_future(work), None

@@ -94,7 +94,7 @@ class LibvirtController:
         self.host: Host | None = self._host
         self._usage = UsageReader(self._link)
         self._tpms = TpmFiles(root=parsed.tpm_dir)
-        self._in_order = Workers("tpm", threads=1)
+        self._workers = Workers("tpm")
 
     async def open(self) -> None:
         """See Controller. Returns after five seconds at most; connecting goes on."""
@@ -143,7 +143,7 @@ class LibvirtController:
     async def _beside[T](self, work: Callable[[], T], timeout: float) -> T:
         """The work with files, on a thread. Raises ControllerUnavailable when it takes longer."""
         try:
-            return await self._in_order.call(work, timeout=timeout)
+            return await self._workers.call(work, timeout=timeout, about=self._tpms.root)
         except TimeoutError as error:
             raise ControllerUnavailable(f"this host's files do not answer within {timeout:g} s") from error
 

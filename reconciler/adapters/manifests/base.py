@@ -5,11 +5,11 @@ Not in the store: every file would have a key there for each node, in the memory
 
 from __future__ import annotations
 
-import asyncio
 import json
 import logging
 from pathlib import Path
 
+from reconciler.adapters.host.blocking import Workers
 from reconciler.adapters.host.files import write_durably
 from reconciler.resources.codec import decode, encode
 from reconciler.resources.errors import InvalidInput, ManifestDirectoryError
@@ -23,16 +23,19 @@ class BaseFile:
 
     def __init__(self, path: Path) -> None:
         self._path = path
+        self._workers = Workers("manifest-base")
 
     async def load(self) -> Base:
         """What was saved last, or an empty Base."""
-        return await asyncio.to_thread(self._load)
+        return await self._workers.call(self._load, timeout=None, about=self._path)
 
     async def save(self, base: Base) -> None:
         """Replace it durably."""
         data = json.dumps(encode(base), sort_keys=True, indent=0).encode()
         try:
-            await asyncio.to_thread(write_durably, self._path, data, mode=0o600)
+            await self._workers.call(
+                lambda: write_durably(self._path, data, mode=0o600), timeout=None, about=self._path
+            )
         except OSError as error:
             raise ManifestDirectoryError(
                 f"{self._path} cannot be written: {error.strerror}", cure="free space or repair its rights"

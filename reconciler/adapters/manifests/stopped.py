@@ -25,7 +25,7 @@ class StoppedFile:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._path = root / NAME
-        self._workers = Workers("stopped-list", threads=1)
+        self._workers = Workers("stopped-list")
 
     async def read(self) -> frozenset[str]:
         """See StoppedList."""
@@ -37,7 +37,7 @@ class StoppedFile:
 
     async def _call[T](self, work: Callable[[], T]) -> T:
         try:
-            return await self._workers.call(work, timeout=SECONDS)
+            return await self._workers.call(work, timeout=SECONDS, about=self._path)
         except TimeoutError as error:
             raise ManifestDirectoryError(f"{self._path}: its file system does not answer") from error
         except OSError as error:

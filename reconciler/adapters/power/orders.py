@@ -21,7 +21,7 @@ class PowerOrdersFile:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._in_order = Workers("power-orders", threads=1)
+        self._workers = Workers("power-orders")
 
     def load(self) -> PowerMemory:
         """See OrderBook."""
@@ -41,4 +41,4 @@ class PowerOrdersFile:
     async def save(self, memory: PowerMemory) -> None:
         """See OrderBook."""
         text = json.dumps(encode(memory))
-        await self._in_order.call(lambda: save_text(self._path, text), timeout=None)
+        await self._workers.call(lambda: save_text(self._path, text), timeout=None, about=self._path)

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from reconciler.adapters.host.blocking import Workers
+from reconciler.adapters.host.blocking import WORKERS, Workers
 
 
 async def test_it_returns_the_result_or_gives_up_at_the_deadline() -> None:
@@ -42,3 +42,27 @@ async def test_a_cancellation_is_never_lost_when_the_work_ends_at_the_same_momen
     assert done
     assert task.cancelled()
     workers.close()
+
+
+async def test_closing_cancels_nobody_who_waits_for_a_thread():
+    """A pool is closed when its manifest is edited; a task that is cancelled ends without a word."""
+    workers, gate = Workers("test"), threading.Event()
+    calls = [
+        asyncio.create_task(workers.call(lambda: gate.wait(30), timeout=30.0)) for _ in range(WORKERS + 1)
+    ]
+    await asyncio.sleep(0)
+    workers.close()
+    gate.set()
+    assert await asyncio.gather(*calls, return_exceptions=True) == [True] * len(calls)
+
+
+async def test_work_that_is_seen_through_has_its_deadline_only_until_it_begins():
+    workers, gate, done = Workers("test"), threading.Event(), []
+    busy = [asyncio.create_task(workers.call(lambda: gate.wait(30), timeout=30.0)) for _ in range(WORKERS)]
+    await asyncio.sleep(0)
+    with pytest.raises(TimeoutError):
+        await workers.call(lambda: done.append("late"), timeout=0.01, about="a", see_through=True)
+    gate.set()
+    await asyncio.gather(*busy)
+    await workers.call(lambda: done.append("next"), timeout=30.0, about="a")
+    assert done == ["next"]

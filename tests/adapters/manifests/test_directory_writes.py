@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import random
@@ -31,6 +32,7 @@ from reconciler.adapters.manifests.base import BaseFile
 from reconciler.adapters.manifests.directory import LocalManifestDirectory
 from reconciler.resources.errors import ConflictError, ManifestDirectoryError
 from reconciler.resources.scans import Base
+from tests.adapters.holding import Held
 
 OLD, NEW, THEIRS, LATER = b"old\n", b"new\n", b"theirs\n", b"later\n"
 
@@ -300,6 +302,16 @@ async def test_the_base_survives_a_restart(tmp_path: Path) -> None:
 async def test_a_base_that_cannot_be_read_counts_as_none(tmp_path: Path, text: str) -> None:
     (tmp_path / "base.json").write_text(text, encoding="latin-1")
     assert await BaseFile(tmp_path / "base.json").load() == Base()
+
+
+async def test_a_save_of_a_session_that_has_ended_does_not_undo_one_of_the_next(tmp_path, monkeypatch):
+    """The older base may name a file that is gone since: a new one of that name would count as deleted."""
+    async with Held(monkeypatch, os, "replace") as disk:
+        (await disk.begin(BaseFile(tmp_path / "base.json").save(Base(marker="older")))).cancel()
+        later = asyncio.create_task(BaseFile(tmp_path / "base.json").save(Base(marker="newer")))
+        await disk.outlasts(later)
+    await later
+    assert await BaseFile(tmp_path / "base.json").load() == Base(marker="newer")
 
 
 async def test_no_base_is_an_empty_one(tmp_path: Path) -> None:

@@ -44,7 +44,7 @@ async def test_a_write_that_was_given_up_does_not_undo_a_later_one(tmp_path, mon
     file = StoppedFile(tmp_path)
     async with Held(monkeypatch, file, "_write") as disk:
         (await disk.begin(file.write({"web"}))).cancel()
-        later = asyncio.create_task(file.write({"web", "db"}))
+        later = asyncio.create_task(StoppedFile(tmp_path).write({"web", "db"}))  # of the next session
         await disk.outlasts(later)
     await later
     assert await file.read() == {"web", "db"}

@@ -15,7 +15,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, assert_never
-from weakref import WeakValueDictionary
 
 import rados
 
@@ -94,7 +93,6 @@ class RbdBackend:
         self._backups = backups
         self._workers = Workers(f"rbd-{spec.pool}")
         self._copiers = Workers(f"rbd-copy-{spec.pool}")
-        self._turns: WeakValueDictionary[str, threading.Lock] = WeakValueDictionary()
         self._closed = False
 
     @property
@@ -147,11 +145,13 @@ class RbdBackend:
         return await self._existing(image, timeout)
 
     async def trash(self, image: str, *, timeout: float) -> str | None:
-        info = await self.inspect(image, timeout=timeout)
+        info = await self._in_turn(image, lambda: self._images.inspect(image), timeout)
         found = RbdIdentity.parse(info.identity) if info is not None else None
         if found is None:
             return None
-        await self._call(lambda: self._images.trash(image), timeout)
+        await self._call(
+            lambda: self._images.trash(image), timeout, self._images.name(image), see_through=True
+        )
         return f"rbd trash restore {found.where}"
 
     async def identify(self, path: str, *, timeout: float) -> str:
@@ -219,20 +219,20 @@ class RbdBackend:
         return True
 
     async def take(self, image: str, name: str, progress: Progress) -> None:
-        await self._call(lambda: snapshots.take(self._images, image, name), None)
+        await self._in_turn(image, lambda: snapshots.take(self._images, image, name), None)
         progress(1.0)
 
     async def note(self, image: str, name: str, note: str, *, timeout: float) -> None:
-        await self._call(lambda: snapshots.note(self._images, image, name, note), timeout)
+        await self._in_turn(image, lambda: snapshots.note(self._images, image, name, note), timeout)
 
     async def drop(self, image: str, name: str, *, timeout: float) -> None:
-        await self._call(lambda: snapshots.drop(self._images, image, name), timeout)
+        await self._in_turn(image, lambda: snapshots.drop(self._images, image, name), timeout)
 
     async def announce(self, image: str, name: str, *, timeout: float) -> None:
-        await self._copiers.call_to_the_end(lambda stop: snapshots.announce(self._images, image, name))
+        await self._to_the_end(image, lambda: snapshots.announce(self._images, image, name))
 
     async def revert(self, image: str, name: str, progress: Progress) -> None:
-        await self._copiers.call_to_the_end(lambda stop: snapshots.revert(self._images, image, name))
+        await self._to_the_end(image, lambda: snapshots.revert(self._images, image, name))
         progress(1.0)
 
     # Parts.
@@ -379,21 +379,25 @@ class RbdBackend:
         return ceph_errors(where or self._images.where, user=self._spec.user, pool=self._spec.pool)
 
     async def _in_turn[T](self, image: str, work: Callable[[], T], timeout: float | None = CALL_SECONDS) -> T:
-        """A step in making that image. The thread has the lock, since it outlives a caller that gives up: a
-        removal beside a rename leaves a name that can neither be opened nor be made again."""
-        turn = self._turns.setdefault(image, threading.Lock())
+        """A change of that image. One that comes late finds by its name what came since, and a removal beside
+        a rename leaves a name that can neither be opened nor be made again."""
+        return await self._call(work, timeout, self._images.name(image))
 
-        def alone() -> T:
-            with turn:
-                return work()
+    async def _to_the_end(self, image: str, work: Callable[[], None]) -> None:
+        await self._copiers.call_to_the_end(lambda stop: work(), about=self._images.name(image))
 
-        return await self._call(alone, timeout)
-
-    async def _call[T](self, work: Callable[[], T], timeout: float | None = CALL_SECONDS) -> T:
+    async def _call[T](
+        self,
+        work: Callable[[], T],
+        timeout: float | None = CALL_SECONDS,
+        about: RbdName | None = None,
+        *,
+        see_through: bool = False,
+    ) -> T:
         if self._closed:
             raise PoolUnavailable(f"{self._images.where} is closed")
         try:
-            return await self._workers.call(work, timeout=timeout)
+            return await self._workers.call(work, timeout=timeout, about=about, see_through=see_through)
         except TimeoutError as error:
             raise PoolUnavailable(
                 f"{self._images.where} did not answer within {timeout:g} s",

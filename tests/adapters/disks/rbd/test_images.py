@@ -9,7 +9,7 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +22,7 @@ from reconciler.ports.disks import DiskBackend
 from reconciler.resources.errors import ImageInUse, ImageInvalid, PoolUnavailable
 from reconciler.resources.images import Blank, CloneOf, CopyOf, Holder, ImageInfo, PoolCapacity
 from reconciler.resources.infrastructure import RbdPool
+from tests.adapters.disks.late_calls import LateCalls
 from tests.adapters.holding import Held
 
 pytestmark = pytest.mark.ceph
@@ -251,6 +252,17 @@ async def test_the_note_of_a_rollback_is_not_written_after_its_call_has_ended(ba
         announcing = await ceph.begin(backend.announce("a", "s", timeout=0.1))
         assert await ceph.outlasts(announcing)
     await announcing
+
+
+class TestLateCalls(LateCalls):
+    snapshots, images, overtaking = snapshots, Images, 3.0
+
+    @pytest.fixture
+    def another(self, clusters, pool, tmp_path):
+        with ExitStack() as made:
+            yield lambda: made.enter_context(
+                closing(RbdBackend(pool, clusters=clusters, cluster_uid="c1", state=tmp_path))
+            )
 
 
 async def test_missing_rights_are_told_as_such(
