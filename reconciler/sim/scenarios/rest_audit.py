@@ -67,13 +67,13 @@ class RestAudit:
         self._ended: dict[str, float] = {}
         """When such a key gave it last; by uid, when a VM was not there last, which a file may bring back."""
 
-    def begin_anew(self) -> None:
-        """Take the reasons of the store that is in place."""
+    def begin_anew(self, *, written: bool = False) -> None:
+        """Take the reasons of the store that is in place; `written`: it is the same one, after a write."""
         records = self._specs(SPECS)
         living = {each.metadata.uid for each in records if not each.metadata.deletion_timestamp}
         intents = {key: load(Intent, value) for key, value in self._read(OF_VMS).items()}
         self._note_starts(records, intents)
-        stops = self._stops_that_count(intents)
+        stops = self._stops_that_count(intents, written)
         restarts = {key.removeprefix(OF_VMS): it.restart for key, it in intents.items() if it.restart}
         self._to_restart |= {vm for vm, _ in restarts.items() - self._restarts.items()}
         self._restarts = restarts
@@ -85,10 +85,13 @@ class RestAudit:
         self._ended |= dict.fromkeys(ended, self._cluster.world.now)
         self._living, self._standing = living, standing
 
-    def _stops_that_count(self, intents: Mapping[str, Intent]) -> set[str]:
-        """One that has been taken back is no reason when an older store has it again."""
+    def _stops_that_count(self, intents: Mapping[str, Intent], written: bool) -> set[str]:
+        """One that has been taken back is no reason when an older store has it again. One that a write brings
+        is new, whatever its time: the hosts' clocks differ."""
         stops = {(key, intent.requested) for key, intent in intents.items() if intent.run == "Stop"}
         self._taken_back |= self._stops - stops
+        if written:
+            self._taken_back -= stops - self._stops
         self._stops = stops
         return {key for key, _ in stops - self._taken_back}
 
@@ -121,7 +124,7 @@ class RestAudit:
     def committed(self, txn: Txn) -> None:
         """Look at what was written."""
         if any(key.startswith(SOURCES) for key in (*(put.key for put in txn.puts), *txn.deletes)):
-            self.begin_anew()
+            self.begin_anew(written=True)
         by_master = any(compare.key == keys.EPOCH for compare in txn.compares)
         for put in txn.puts:
             vm, older = put.key.removeprefix(STATUS), self._cluster.world.storage.times_put_back

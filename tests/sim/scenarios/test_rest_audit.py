@@ -102,6 +102,20 @@ def test_a_stop_that_was_taken_back_is_no_reason_in_an_older_store(monkeypatch) 
             put_back(people.cluster, backup, audits=audits)
 
 
+def test_a_new_stop_is_a_reason_although_a_clock_gives_it_the_time_of_one_that_was_taken_back(people) -> None:
+    times, first = set(), people.world.now
+    for _ in range(2):
+        people.world.node("r1").jump(first - people.world.now)
+        ask_of_vm(people.cluster, "r1", Verb.STOP, "web")
+        people.world.run_for(2 * LATE)
+        times.add(people.cluster.loops("r1").views.intent("web").requested)
+        assert not people.home("web")
+        ask_of_vm(people.cluster, "r1", Verb.START, "web")
+        people.runs("web")
+        people.world.run_for(2 * LATE)
+    assert len(times) == 1
+
+
 def test_a_host_that_alone_does_not_reach_the_store_may_end_its_guests(people: People) -> None:
     people.world.storage.cut(people.home("web"))
     people.runs("web")
