@@ -25,7 +25,8 @@ async def given_up(held, call):
 
 class LateCalls:
     """A subclass gives `another`, which makes one more backend of the same pool, as a new session or an edit
-    of its manifest does; and what to hold: `snapshots` has `drop` and `note`, `images` has `trash`."""
+    of its manifest does; and what to hold: `snapshots` has `drop` and `note`, `images` has `trash`.
+    `overtaking` is the seconds in which a later call would be done, if it did not wait for the held one."""
 
     @pytest.fixture
     async def backend(self, another):

@@ -119,6 +119,7 @@ class RbdBackend:
             await self._fill(image, partial, content, progress)
             await self._in_turn(image, lambda: self._images.publish(partial, image))
         except BaseException:
+            # Given up when its turn does not come: later it could meet another node's try under this name.
             with contextlib.suppress(DiskError):
                 await to_the_end(self._in_turn(image, lambda: self._images.discard(partial)))
             raise
