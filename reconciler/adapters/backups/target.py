@@ -70,12 +70,14 @@ class MountedTarget:
             return file.read(length) or b""
 
     def names(self, directory: str) -> list[str]:
+        """Without what a NAS, a Mac, NFS and rsync leave anywhere: `@eaDir`, `.DS_Store`, `.nfs123`. But a
+        VM's directory counts whatever it is called, or a prune would take its blocks."""
         with (
             self._errors(directory),
-            contextlib.suppress(FileNotFoundError),
+            contextlib.suppress(FileNotFoundError, NotADirectoryError),
             self._directory(directory) as opened,
         ):
-            return os.listdir(opened)
+            return [name for name in os.listdir(opened) if name[0] not in ".@" or directory == "backups"]
         return []
 
     def find(self, name: str) -> Found | None:

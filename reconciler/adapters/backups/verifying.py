@@ -7,6 +7,7 @@ zstd does not care; and without the key of encrypted backups the blocks can stil
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -68,7 +69,8 @@ def verify(
     with workers(effort.threads) as pool:
         for share in shares(target):
             needed = _needed(target, good, key, share)
-            for directory in sorted(name for name in target.names("blocks") if name.startswith(share)):
+            ours = re.compile(f"{share}[0-9a-f]+").fullmatch
+            for directory in sorted(filter(ours, target.names("blocks"))):
                 files = [f"blocks/{directory}/{name}" for name in sorted(target.names(f"blocks/{directory}"))]
                 tasks = (
                     (number, partial(_block, target, file, needed.get(_name(file)), meter, deep))
