@@ -57,7 +57,7 @@ class BackupTarget(Protocol):
     """A directory of files that never change. Names are relative, with '/'; directories are made as needed.
 
     Raises FileNotFoundError for a file that is not there, NoSpace, and TargetUnavailable for all other
-    trouble.
+    trouble. `read` may tell of one file that the disk does not give back by `Unreadable` of vcl-restore.
     """
 
     @property

@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from reconciler.adapters.backups.readme import README, SCRIPT, SUMS, about
+from reconciler.adapters.backups.vcl_restore import Unreadable, reading
 from reconciler.ports.backups import Found
 from reconciler.resources.errors import NoSpace, TargetUnavailable
 
@@ -61,13 +62,15 @@ class MountedTarget:
         os.close(self._root)
 
     def read(self, name: str, offset: int = 0, length: int = -1) -> bytes:
-        with (
-            self._errors(name),
-            open(os.open(name, os.O_RDONLY | os.O_CLOEXEC, dir_fd=self._root), "rb", 0) as file,
-        ):
-            if offset:
-                file.seek(offset)
-            return file.read(length) or b""
+        with self._errors(name):
+            try:
+                with reading(name), open(os.open(name, os.O_RDONLY, dir_fd=self._root), "rb", 0) as file:
+                    if offset:
+                        file.seek(offset)
+                    return file.read(length) or b""
+            except Unreadable:
+                os.fstatvfs(self._root)  # a soft mount without its server says EIO of every file, and of this
+                raise
 
     def names(self, directory: str) -> list[str]:
         """Without what a NAS, a Mac, NFS and rsync leave anywhere: `@eaDir`, `.DS_Store`, `.nfs123`. But a

@@ -70,11 +70,26 @@ class Damaged(RestoreError):
         self.why = why
 
 
+class Unreadable(Damaged):
+    """The file system has a file and does not give its bytes. They may be whole, and come another time."""
+
+
+@contextlib.contextmanager
+def reading(file: str) -> Iterator[None]:
+    """Raises Unreadable for what a bad sector, a wrong checksum of the file system or a broken inode give."""
+    try:
+        yield
+    except OSError as error:
+        if errno.errorcode.get(error.errno or 0) in ("EIO", "EBADMSG", "ENODATA", "EUCLEAN"):
+            raise Unreadable(file, f"cannot be read: {error.strerror}") from error
+        raise
+
+
 class Files(Protocol):
     """The files of a target; names are relative, with '/'."""
 
     def read(self, name: str, offset: int = 0, length: int = -1) -> bytes:
-        """Raises FileNotFoundError."""
+        """Raises FileNotFoundError, and Unreadable."""
         ...
 
     def names(self, directory: str) -> list[str]:
@@ -89,7 +104,7 @@ class Folder:
         self.path = path
 
     def read(self, name: str, offset: int = 0, length: int = -1) -> bytes:
-        with open(os.path.join(self.path, name), "rb", buffering=0) as file:
+        with reading(name), open(os.path.join(self.path, name), "rb", buffering=0) as file:
             if offset:
                 file.seek(offset)
             return file.read(length) or b""

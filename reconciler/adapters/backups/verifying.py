@@ -160,8 +160,8 @@ def _block(target: BackupTarget, file: str, key: Plain | None, meter: Meter, dee
             check_block(content, file, _key_of(file, key))
             return ""
         meter.take(0)
-        found = target.find(file)
         length, _ = begin_part(target.read(file, 0, LEADER.size), file)
+        found = target.find(file)
         return "" if found is None or found.size == LEADER.size + length else "is cut off"
     except FileNotFoundError:  # set aside or pruned meanwhile
         return ""
@@ -194,6 +194,9 @@ def _about(target: BackupTarget) -> Iterator[Damage]:
             there[name] = target.read(name)
         except FileNotFoundError:
             yield Damage(file=name, why=_MISSING, backups=())
+            return
+        except Damaged as error:
+            yield Damage(file=name, why=error.why, backups=())
             return
     told = there.pop(SUMS).splitlines()
     for name, expected in zip(there, sums(there).splitlines(), strict=True):

@@ -13,6 +13,7 @@ from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.making.raw_file import RawFileSource
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.testing.backups import subject
+from tests.adapters.backups.bad_sectors import make_unreadable
 
 MIB = 1 << 20
 
@@ -65,6 +66,13 @@ def test_a_backup_that_is_gone_when_it_is_read_hides_no_other(place: Path) -> No
     (place / "backups/web1/20251231T000000Z-0.vcl").symlink_to("pruned")
     listed = run(place)
     assert (listed.returncode, len(listed.stdout.splitlines())) == (0, 2)
+
+
+def test_a_list_that_cannot_be_read_hides_no_other(place: Path) -> None:
+    make_unreadable(min(place.glob("backups/web1/*")))
+    first, second = run(place).stdout.splitlines()
+    assert first.endswith(".vcl cannot be read: Input/output error")
+    assert second.endswith("data (40 MiB)")
 
 
 def test_it_restores_the_newest_one_of_a_vm_and_keeps_it_sparse(

@@ -7,7 +7,7 @@ import threading
 import zlib
 from compression.zstd import CompressionParameter, compress
 
-from reconciler.adapters.backups.vcl_restore import LEADER, MAGIC, Plain, block_file
+from reconciler.adapters.backups.vcl_restore import LEADER, MAGIC, Damaged, Plain, block_file, check_block
 from reconciler.ports.backups import BackupTarget
 
 LEVEL = 3
@@ -25,11 +25,12 @@ def part(text: bytes | bytearray, place: str, key: Plain, level: int = LEVEL) ->
 
 
 class BlockWriter:
-    """For any number of threads."""
+    """For any number of threads. `wary`: a block that is there already is read, and replaced if it is bad."""
 
-    def __init__(self, target: BackupTarget, key: Plain) -> None:
+    def __init__(self, target: BackupTarget, key: Plain, *, wary: bool) -> None:
         self._target = target
         self._key = key
+        self._wary = wary
         self._lock = threading.Lock()
         self.stored = 0
         """Bytes that it has written."""
@@ -49,7 +50,7 @@ class BlockWriter:
     def store(self, data: bytes | bytearray, name: str) -> str:
         """The name of the block with these bytes, which is there afterwards."""
         written = 0
-        if not self.has(name):
+        if not (self._is_whole(name) if self._wary else self.has(name)):
             parts = part(data, name, self._key)
             self._target.write(block_file(name, self._key), parts)
             written = sum(map(len, parts))
@@ -61,3 +62,11 @@ class BlockWriter:
                 if len(self.names) > _MOST_NAMES:
                     self.names = None
         return name
+
+    def _is_whole(self, name: str) -> bool:
+        file = block_file(name, self._key)
+        try:
+            check_block(self._target.read(file), file, self._key)
+        except FileNotFoundError, Damaged:
+            return False
+        return True

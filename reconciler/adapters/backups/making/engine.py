@@ -1,7 +1,8 @@
 """Making a backup: a full list each time, of which only what changed since the last one is read and stored.
 
 Invariants: a backup has its name only when all its blocks are there (`pruning` says how that stays so); and
-when anything is amiss with the last backup, the next one reads everything.
+when anything is amiss with the last backup, the next one reads everything, and also the blocks that it finds
+stored already.
 """
 
 from __future__ import annotations
@@ -22,7 +23,15 @@ from reconciler.adapters.backups.making.lists import ListWriter
 from reconciler.adapters.backups.making.meter import Effort, Meter
 from reconciler.adapters.backups.making.publishing import Vanished, publish
 from reconciler.adapters.backups.making.stretches import StretchWriter
-from reconciler.adapters.backups.vcl_restore import Backup, Blocks, Damaged, Plain, RestoreError, check_block
+from reconciler.adapters.backups.vcl_restore import (
+    Backup,
+    Blocks,
+    Damaged,
+    Plain,
+    RestoreError,
+    Unreadable,
+    check_block,
+)
 from reconciler.planning.backups.batches import GATHERED, batches
 from reconciler.planning.backups.changes import KEPT, STRETCH, ZERO, Change, by_stretch
 from reconciler.ports.backups import BackupSource, BackupTarget
@@ -73,7 +82,7 @@ def back_up(
     base, remark = (None, "") if full else _last(target, subject.vm, key)
     with workers(effort.threads) as pool:
         for _ in range(_ATTEMPTS):
-            run = _Run(target, subject, disks, key, effort, pool)
+            run = _Run(target, subject, disks, key, effort, pool, wary=full or bool(remark))
             try:
                 return run.make(base, remark)
             except Vanished, FileNotFoundError:
@@ -97,6 +106,8 @@ class _Run:
         key: Plain,
         effort: Effort,
         pool: Executor,
+        *,
+        wary: bool,
     ) -> None:
         self._target = target
         self._subject = subject
@@ -105,7 +116,7 @@ class _Run:
         self._pool = pool
         self._ahead = 2 * effort.threads
         self._meter = Meter(effort, sum(disk.size for disk in disks.values()))
-        self._writer = BlockWriter(target, key)
+        self._writer = BlockWriter(target, key, wary=wary)
 
     def make(self, base: Backup | None, remark: str) -> BackupMade:
         """Read, store and publish. Raises Vanished."""
@@ -256,11 +267,13 @@ def _suspect(target: BackupTarget, base: Backup | None) -> None:
 
 def make_way(target: BackupTarget, file: str, key: Plain | None) -> None:
     """Take the file of a damaged block away, so that the next backup stores it again. No restore finds it
-    then, so it is read once more: it may have been stored anew meanwhile, or only the reading was wrong."""
+    then, so it is read once more: it may have been stored anew meanwhile, or only the reading was wrong.
+    One that cannot be read stays, since it may be whole: a wary backup writes over it."""
     if file.startswith("blocks/"):
-        with contextlib.suppress(FileNotFoundError):
+        with contextlib.suppress(FileNotFoundError, Unreadable):
+            content = target.read(file)
             try:
-                check_block(target.read(file), file, key)
+                check_block(content, file, key)
             except Damaged:
                 target.move(file, f"damaged/{file.rpartition('/')[2]}")
 

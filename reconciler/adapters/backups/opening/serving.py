@@ -19,7 +19,6 @@ from reconciler.adapters.backups.vcl_restore import (
     STRETCH,
     Backup,
     Blocks,
-    Damaged,
     Files,
     RestoreError,
     parse,
@@ -57,7 +56,7 @@ class BackedDisk:
         self._stretch = lru_cache(_KEPT)(self._read_stretch)
 
     def read(self, offset: int, length: int) -> bytes:
-        """Raises Damaged, and OSError."""
+        """Raises Damaged, and what the target does."""
         found = []
         while length:
             number, start = divmod(offset, STRETCH)
@@ -135,7 +134,7 @@ class _Connection(socketserver.StreamRequestHandler):
             return errno.EINVAL, b""
         try:
             return 0, self.server.disk.read(offset, length)
-        except (Damaged, RestoreError, OSError) as error:
+        except (RestoreError, BackupError, OSError) as error:
             self.server.complain(str(error))
             return errno.EIO, b""
 

@@ -14,7 +14,7 @@ from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.opening.serving import BackedDisk, serving
 from reconciler.adapters.backups.vcl_restore import Backup, Plain
 from reconciler.adapters.disks.nbd import NbdReader
-from reconciler.resources.errors import ImageInvalid
+from reconciler.resources.errors import ImageInvalid, TargetUnavailable
 from reconciler.sim.backups import SimDisk, SimTarget
 from reconciler.testing.backups import ALONE, subject
 
@@ -71,4 +71,18 @@ def test_a_damaged_block_is_an_error_of_the_disk_and_is_named(served: Served) ->
         reader.read(0, 5 * MIB)
     assert file in served.complaints[0]
     assert reader.read(6 * MIB, 5) == bytes(5)
+    reader.close()
+
+
+def test_a_target_that_is_away_is_an_error_of_the_disk_until_it_is_back(served: Served) -> None:
+    def away(step: str) -> None:
+        raise TargetUnavailable("/mnt/nas: Stale file handle")
+
+    reader = NbdReader(served.socket, patience=5)
+    served.target.before = away
+    with pytest.raises(ImageInvalid, match="error 5"):
+        reader.read(0, 512)
+    assert served.complaints == ["/mnt/nas: Stale file handle"]
+    served.target.before = lambda step: None
+    assert reader.read(0, 512) == served.data[:512]
     reader.close()
