@@ -529,8 +529,11 @@ def _run(arguments: argparse.Namespace) -> None:
     size = backup.size(disk)
     backup.check()
     say = sys.stderr.write if sys.stderr.isatty() else len
-    with raw_file(arguments.out, size) as output:
-        restore(backup, disk, files, output, progress=lambda done: say(f"\r{100 * done // size} %"))
+    try:
+        with raw_file(arguments.out, size) as output:
+            restore(backup, disk, files, output, progress=lambda done: say(f"\r{100 * done // size} %"))
+    finally:
+        say("\r       \r")
     sys.stdout.write(f"{found[-1]}: {disk} is in {arguments.out}\n")
 
 
@@ -549,6 +552,9 @@ def main() -> int:
     except (RestoreError, OSError) as error:
         sys.stderr.write(f"error: {error}\n")
         return 1
+    except KeyboardInterrupt:
+        sys.stderr.write("interrupted\n")
+        return 130
     return 0
 
 

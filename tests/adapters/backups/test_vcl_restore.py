@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import pty
+import signal
 import subprocess
 from collections.abc import Iterator
+from functools import reduce
 from pathlib import Path
 
 import pytest
@@ -119,4 +123,43 @@ def test_a_damaged_block_is_named_and_leaves_no_file_that_looks_whole(place: Pat
     block.write_bytes(content)
     done = run(place, "web1", tmp_path / "out", "--disk", "root")
     assert f"error: {block.relative_to(place)} is damaged" in done.stderr
+    assert not list(tmp_path.glob("out*"))
+
+
+def in_a_terminal(place: Path, out: Path) -> tuple[subprocess.Popen[bytes], int]:
+    """A restore under way, and the terminal that it writes to."""
+    ours, theirs = pty.openpty()
+    command = ["/usr/bin/python3", place / "vcl-restore", place, "web1", out, "--disk", "root"]
+    # A test run in the background has inherited that SIGINT is ignored.
+    running = subprocess.Popen(["env", "--default-signal=INT", *command], stdout=theirs, stderr=theirs)
+    os.close(theirs)
+    return running, ours
+
+
+def screen(terminal: int) -> list[str]:
+    """The lines that a person sees at the end."""
+    said = b""
+    with open(terminal, "rb", 0) as file, contextlib.suppress(OSError):  # EIO: the other end is closed
+        while piece := file.read(4096):
+            said += piece
+    lines = said.decode().split("\r\n")
+    return [reduce(lambda old, new: new + old[len(new) :], line.split("\r")).rstrip() for line in lines]
+
+
+def test_in_a_terminal_the_result_takes_the_place_of_the_progress(place: Path, tmp_path: Path) -> None:
+    running, terminal = in_a_terminal(place, tmp_path / "out")
+    result, rest = screen(terminal)
+    assert (running.wait(), rest) == (0, "")
+    assert result.startswith("web1/")
+
+
+def test_ctrl_c_is_told_in_one_line_and_leaves_no_file(place: Path, tmp_path: Path) -> None:
+    block = max(place.glob("blocks/*/*"), key=lambda file: file.stat().st_size)
+    block.unlink()
+    os.mkfifo(block)
+    running, terminal = in_a_terminal(place, tmp_path / "out")
+    with block.open("wb"):  # opens when the restore has come so far
+        running.send_signal(signal.SIGINT)
+    assert screen(terminal) == ["interrupted", ""]
+    assert running.wait() == 130
     assert not list(tmp_path.glob("out*"))
