@@ -14,11 +14,13 @@ import os
 import signal
 import sys
 from collections.abc import AsyncIterator, Mapping
+from pathlib import Path
 from typing import Any
 
 from reconciler.adapters.fencing.last_run import LastRunFile
 from reconciler.adapters.host.instance_lock import InstanceLock
 from reconciler.adapters.host.schema_files import load_schemas
+from reconciler.adapters.manifests.scan import Scanner
 from reconciler.adapters.power.orders import PowerOrdersFile
 from reconciler.adapters.power.switch import CommandSwitch
 from reconciler.loops.power.down import Machines, PowerDown, PowerDownContext
@@ -140,23 +142,26 @@ class PowerAlone:
                         await controller.close()
 
     def _read_machines(self) -> Machines:
-        """Of the manifests here, read once; a file that cannot be read costs its VMs their place only."""
+        """Of the manifests here, read once."""
         if self._machines is None:
-            priorities: dict[str, int] = {}
-            after: dict[str, tuple[str, ...]] = {}
-            schemas = load_schemas()
-            for path in sorted(self._config.manifests_path.rglob("*.y*ml")):
-                try:
-                    documents = parse_manifest(str(path), path.read_bytes(), schemas).documents
-                except (OSError, VclError) as error:
-                    log.warning("%s: %s", path, error)
-                    continue
-                for each in documents:
-                    if each.kind is Kind.VIRTUAL_MACHINE and each.valid:
-                        priorities[each.name] = int(each.spec.get("priority", 0))
-                        after[each.name] = tuple(each.spec.get("startAfter") or ())
-            self._machines = Machines(priorities=priorities, start_after=after)
+            self._machines = machines_in(self._config.manifests_path)
         return self._machines
+
+
+def machines_in(directory: Path) -> Machines:
+    """What the manifests there say; a file that cannot be read costs its VMs their place only."""
+    priorities: dict[str, int] = {}
+    after: dict[str, tuple[str, ...]] = {}
+    schemas, scan = load_schemas(), Scanner(directory).scan()
+    left_out = (f"{path} {why}" for path, why in scan.ignored.items())
+    for problem in filter(None, (scan.problem, *left_out, *(file.error for file in scan.files))):
+        log.warning("%s", problem)
+    for file in scan.files:
+        for each in parse_manifest(file.path, file.data or b"", schemas).documents:
+            if each.kind is Kind.VIRTUAL_MACHINE and each.valid:
+                priorities[each.name] = int(each.spec.get("priority", 0))
+                after[each.name] = tuple(each.spec.get("startAfter") or ())
+    return Machines(priorities=priorities, start_after=after)
 
 
 def _said(type: EventType, kind: Kind, name: str, reason: str, message: str) -> None:
