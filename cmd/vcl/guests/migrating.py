@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import sys
 import time
 from collections.abc import Mapping
@@ -16,7 +15,8 @@ from reconciler.resources.quantity import human_bytes
 from vcl.api.client import Client, Unreachable
 from vcl.api.session import complain
 from vcl.printing.durations import parse_duration
-from vcl.printing.progress import BAR, ERASE
+from vcl.printing.last_line import draw, erase
+from vcl.printing.progress import BAR
 from vcl.printing.waiting import FIRST_PAUSE, LONGEST_PAUSE, deadline
 
 MIGRATION, VM = info_for(Kind.MIGRATION), info_for(Kind.VIRTUAL_MACHINE)
@@ -91,25 +91,18 @@ class Line:
         self._stream = stream
         self._terminal = stream.isatty()
         self._said = ""
-        self._drawn = False
 
     def say(self, words: str, progress: Mapping[str, Any]) -> None:
         """How it is now."""
         if self._terminal:
-            width = shutil.get_terminal_size().columns - 1
-            self._stream.write(ERASE + text_of(words, progress)[: max(0, width)])
-            self._stream.flush()
-            self._drawn = True
+            draw(self._stream, text_of(words, progress))
         elif words and words != self._said:
             print(words, file=self._stream, flush=True)
         self._said = words
 
     def clear(self) -> None:
         """Take the line away."""
-        if self._drawn:
-            self._stream.write(ERASE)
-            self._stream.flush()
-            self._drawn = False
+        erase(self._stream)
 
 
 def text_of(words: str, progress: Mapping[str, Any]) -> str:

@@ -47,11 +47,9 @@ class Leaving:
 
     def end(self, vm: str, node: str) -> None:
         """It has left the node."""
-        self.clear()
         self._progress.end(f"{VM.singular}/{vm}")
         print(f"{VM.singular}/{vm} left {node}", flush=True)
 
     def clear(self) -> None:
         """Take away what is drawn, so that a line can be printed."""
-        self._line.clear()
         self._progress.clear()

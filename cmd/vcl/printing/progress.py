@@ -7,11 +7,12 @@ Everything goes to stderr, so that what scripts read from stdout is the same wit
 from __future__ import annotations
 
 import re
-import shutil
 import sys
 import time
 from collections.abc import Callable
 from typing import TextIO
+
+from vcl.printing.last_line import draw, erase, width
 
 BAR = 20
 """Characters of the bar itself."""
@@ -21,8 +22,6 @@ COUNTS = re.compile(r"(?<![\w-])\d\S*")
 
 SETTLED = 2.0
 """Seconds after which what was seen first is told as well: until then it may be from before the request."""
-
-ERASE = "\r\x1b[K"
 
 
 def bar_text(done: int, total: int, seconds: float, now: str, width: int) -> str:
@@ -48,7 +47,7 @@ class Progress:
     """Of `total` things that are waited for.
 
     `say(name, state, more)`: how one is now, in a word, and why or how far. `end(name)`: it is done, whether
-    well or not. Who prints anything else, or ends, calls `clear` before.
+    well or not. Who prints anything else calls `clear` before; who raises need not.
     """
 
     def __init__(
@@ -66,7 +65,6 @@ class Progress:
         self._early: dict[str, float] = {}
         """Of whom nothing was told yet, and since when they are as they are."""
         self._terminal = self._stream.isatty()
-        self._drawn = False
 
     def say(self, name: str, state: str, more: str = "") -> None:
         """How it is with this one now."""
@@ -93,19 +91,12 @@ class Progress:
 
     def clear(self) -> None:
         """Take the bar away, so that a line can be printed."""
-        if self._drawn:
-            self._stream.write(ERASE)
-            self._stream.flush()
-            self._drawn = False
+        erase(self._stream)
 
     def _draw(self, now: str) -> None:
-        width = shutil.get_terminal_size().columns - 1
-        line = now[:width]
         if self._total > 1:
-            line = bar_text(self._done, self._total, self._clock() - self._began, now, width)
-        self._stream.write(ERASE + line)
-        self._stream.flush()
-        self._drawn = True
+            now = bar_text(self._done, self._total, self._clock() - self._began, now, width())
+        draw(self._stream, now)
 
 
 def clear(progress: Progress | None) -> None:

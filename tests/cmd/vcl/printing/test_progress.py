@@ -5,7 +5,8 @@ from __future__ import annotations
 import io
 from typing import TextIO
 
-from vcl.printing.progress import ERASE, Progress, bar_text
+from vcl.printing.last_line import ERASE
+from vcl.printing.progress import Progress, bar_text
 
 
 class Terminal(io.StringIO):
