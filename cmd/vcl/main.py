@@ -16,6 +16,7 @@ import typer
 from reconciler.adapters.commandline import command_of
 from reconciler.resources.errors import VclError
 from vcl.api.session import DEFAULT_SOCKET, Session, UsageError, complain
+from vcl.printing.last_line import erase
 from vcl.verbs.registry import EPILOG, VerbGroup
 
 FLAGS = frozenset(
@@ -71,7 +72,10 @@ def _run(argv: list[str]) -> int:
         group = _group()
         # not group.main(): it would take broken pipes and Ctrl-C for itself
         with group.make_context("vcl", rest or ["--help"], obj=session) as context:
-            result = group.invoke(context)
+            try:
+                result = group.invoke(context)
+            finally:
+                erase(sys.stderr)
         return result if isinstance(result, int) else 0
     except typer.Exit as done:
         return done.exit_code

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -10,11 +11,13 @@ from pathlib import Path
 
 import pytest
 from vcl.main import main
+from vcl.printing.last_line import ERASE
 
 from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.sim.backups import SimDisk
 from reconciler.testing.backups import ALONE, subject
+from tests.cmd.vcl.printing.test_progress import Terminal
 
 MIB = 1 << 20
 
@@ -48,6 +51,20 @@ def test_a_flag_that_does_nothing_is_told_of(kept: Path, capsys) -> None:
     nobody = str(kept / "no.sock")
     assert main(["--socket", nobody, "backup", "verify", "--key", "old.key"]) != 0
     assert "warning: --key is not used without --dir" in capsys.readouterr().err
+
+
+def test_an_error_half_way_takes_the_place_of_the_progress(kept: Path, tmp_path: Path) -> None:
+    disk = SimDisk(8 * MIB)
+    disk.write(0, b"first")
+    disk.write(4 * MIB, os.urandom(MIB))
+    with contextlib.closing(MountedTarget(kept)) as target:
+        back_up(target, subject(vm="db"), {"root": disk.snapshot("now")}, effort=ALONE)
+    max(kept.glob("blocks/*/*"), key=lambda file: file.stat().st_size).unlink()
+    with contextlib.redirect_stderr(Terminal()) as terminal:
+        assert main(["backup", "restore", "db", "--dir", str(kept), "--to", str(tmp_path / "a.raw")]) == 1
+    _, *progress, last = terminal.getvalue().split(ERASE)
+    assert progress
+    assert last.startswith("error: blocks/")
 
 
 def serve(kept: Path, socket: Path) -> list[str]:
