@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-import signal
+import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -23,14 +23,18 @@ if TYPE_CHECKING:
 def into_file(found: Backup, place: MountedTarget, path: Path, disk: str) -> None:
     """Make the file."""
     from reconciler.adapters.backups.opening.to_file import to_file
+    from reconciler.adapters.backups.vcl_restore import ending_tidily
 
     progress, chosen = Progress(1), _one_disk(found, disk)
 
     def tell(share: float) -> None:
         progress.say(str(path), f"{100 * share:.0f} %")
 
-    guarded(lambda: to_file(found, chosen, place, path, tell))
-    progress.clear()
+    with ending_tidily():
+        try:
+            guarded(lambda: to_file(found, chosen, place, path, tell))
+        finally:
+            progress.clear()
     print(f"disk {chosen} of {id_of(found)} is in {path}")
 
 
@@ -71,18 +75,14 @@ def _show(
 ) -> None:
     """`enter`: makes it readable, and says where."""
     from reconciler.adapters.backups.opening.serving import BackedDisk
-
-    def end(number: int, frame: object) -> None:
-        raise KeyboardInterrupt
+    from reconciler.adapters.backups.vcl_restore import ending_tidily
 
     chosen = _one_disk(found, disk)
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, end)
     backed = guarded(lambda: BackedDisk(found, chosen, place))
-    with contextlib.suppress(KeyboardInterrupt), enter(backed) as where:
+    with ending_tidily(), contextlib.suppress(KeyboardInterrupt), enter(backed) as where:
         print(f"disk {chosen} of {id_of(found)} is in {where}; Ctrl-C ends it", flush=True)
         while True:
-            signal.pause()
+            time.sleep(0.2)  # signal.pause() misses one that comes just before, or to another thread
 
 
 def _one_disk(found: Backup, disk: str) -> str:

@@ -45,7 +45,8 @@ async def _forward(find: Callable[[], Client], path: str, name: str, port: int) 
         ) from error
     ended = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        asyncio.get_running_loop().add_signal_handler(number, ended.set)
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup
+            asyncio.get_running_loop().add_signal_handler(number, ended.set)
     print(f"127.0.0.1:{server.sockets[0].getsockname()[1]}", flush=True)
     print(f"leads to the screen of {name} until Ctrl-C", file=sys.stderr, flush=True)
     await ended.wait()

@@ -23,6 +23,7 @@ import importlib
 import json
 import os
 import shutil
+import signal
 import stat
 import struct
 import subprocess
@@ -382,20 +383,23 @@ def restore(
                 output.write(data[offset : offset + length], start + offset)
         return start + len(data)
 
-    with ThreadPoolExecutor(threads, thread_name_prefix="restore") as pool:
-        under_way: deque[Future[int]] = deque()
-        try:
-            for line in backup.lines(disk):
-                start = int(line.partition(" ")[0]) * STRETCH
-                output.zero(end, start - end)
-                end = min(start + STRETCH, size)
-                under_way.append(pool.submit(write, line))
-                if len(under_way) > 2 * threads:
-                    progress(under_way.popleft().result())
-            while under_way:
+    pool, wait = ThreadPoolExecutor(threads, thread_name_prefix="restore"), True
+    under_way: deque[Future[int]] = deque()
+    try:
+        for line in backup.lines(disk):
+            start = int(line.partition(" ")[0]) * STRETCH
+            output.zero(end, start - end)
+            end = min(start + STRETCH, size)
+            under_way.append(pool.submit(write, line))
+            if len(under_way) > 2 * threads:
                 progress(under_way.popleft().result())
-        finally:
-            pool.shutdown(cancel_futures=True)
+        while under_way:
+            progress(under_way.popleft().result())
+    except KeyboardInterrupt:  # it comes at any moment, also while this thread holds a lock that they need
+        wait = False
+        raise
+    finally:
+        pool.shutdown(wait, cancel_futures=True)
     output.zero(end, size - end)
     progress(size)
 
@@ -488,6 +492,32 @@ def raw_file(path: str, size: int) -> Iterator[RawFile]:
         os.fsync(handle)
 
 
+@contextlib.contextmanager
+def ending_tidily() -> Iterator[None]:
+    """Meanwhile `kill` and a terminal that closes raise KeyboardInterrupt too, so that no half file of a
+    disk's size stays; `nohup` is heeded. Unless that is caught within, the process then ends without waiting
+    for its threads, which may hang."""
+    old = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
+    came: list[int] = []
+
+    def end(number: int, frame: object) -> None:
+        came.append(number)
+        if number != signal.SIGHUP or len(came) == 1:  # a terminal and its shell each send one
+            raise KeyboardInterrupt
+
+    try:
+        for number, handler in old.items():
+            signal.signal(number, handler if handler == signal.SIG_IGN else end)
+        yield
+    except BaseException:
+        if came:
+            os._exit(128 + came[0])
+        raise
+    finally:
+        for number, handler in old.items():
+            signal.signal(number, handler)
+
+
 def backups(files: Files) -> list[str]:
     """The ids of all backups, by VM and time."""
     found = ((vm, file) for vm in files.names("backups") for file in files.names(f"backups/{vm}"))
@@ -548,13 +578,15 @@ def main() -> int:
     parser.add_argument("--disk", metavar="NAME", default="", help="which one, if there are several")
     parser.add_argument("--key", metavar="FILE", default="", help="the key file of encrypted backups")
     try:
-        _run(parser.parse_args())
+        with ending_tidily():
+            try:
+                _run(parser.parse_args())
+            except KeyboardInterrupt:
+                sys.stderr.write("interrupted\n")
+                raise
     except (RestoreError, OSError) as error:
         sys.stderr.write(f"error: {error}\n")
         return 1
-    except KeyboardInterrupt:
-        sys.stderr.write("interrupted\n")
-        return 130
     return 0
 
 

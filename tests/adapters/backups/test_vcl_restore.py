@@ -131,7 +131,7 @@ def in_a_terminal(place: Path, out: Path) -> tuple[subprocess.Popen[bytes], int]
     ours, theirs = pty.openpty()
     command = ["/usr/bin/python3", place / "vcl-restore", place, "web1", out, "--disk", "root"]
     # A test run in the background has inherited that SIGINT is ignored.
-    running = subprocess.Popen(["env", "--default-signal=INT", *command], stdout=theirs, stderr=theirs)
+    running = subprocess.Popen(["env", "--default-signal", *command], stdout=theirs, stderr=theirs)
     os.close(theirs)
     return running, ours
 
@@ -153,13 +153,16 @@ def test_in_a_terminal_the_result_takes_the_place_of_the_progress(place: Path, t
     assert result.startswith("web1/")
 
 
-def test_ctrl_c_is_told_in_one_line_and_leaves_no_file(place: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("end", [signal.SIGINT, signal.SIGHUP, signal.SIGTERM])
+def test_a_signal_ends_it_in_one_line_and_without_a_file_also_while_the_target_hangs(
+    place: Path, tmp_path: Path, end: int
+) -> None:
     block = max(place.glob("blocks/*/*"), key=lambda file: file.stat().st_size)
     block.unlink()
     os.mkfifo(block)
     running, terminal = in_a_terminal(place, tmp_path / "out")
     with block.open("wb"):  # opens when the restore has come so far
-        running.send_signal(signal.SIGINT)
+        running.send_signal(end)
+        assert running.wait(60) == 128 + end
     assert screen(terminal) == ["interrupted", ""]
-    assert running.wait() == 130
     assert not list(tmp_path.glob("out*"))

@@ -86,6 +86,20 @@ def test_a_disk_is_served_without_a_daemon_until_a_signal(kept: Path, tmp_path: 
     assert not socket.exists()
 
 
+def test_a_signal_that_another_thread_takes_ends_it_too(kept: Path, tmp_path: Path) -> None:
+    """So does one that comes just before the main thread falls asleep."""
+    with subprocess.Popen(serve(kept, tmp_path / "web.nbd"), stdout=subprocess.PIPE) as served:
+        try:
+            assert served.stdout
+            served.stdout.readline()
+            subprocess.run(["qemu-img", "info", f"nbd+unix:///?socket={tmp_path}/web.nbd"], check=True)
+            other = min({int(task) for task in os.listdir(f"/proc/{served.pid}/task")} - {served.pid})
+            os.kill(other, signal.SIGTERM)
+            assert served.wait(30) == 0
+        finally:
+            served.kill()
+
+
 def test_a_file_that_is_there_is_kept(kept: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     mine = tmp_path / "notes"
     mine.write_text("mine")
@@ -99,3 +113,41 @@ def test_a_socket_that_cannot_be_says_where(kept: Path, tmp_path: Path) -> None:
     done = subprocess.run(serve(kept, long), capture_output=True, text=True, check=False, timeout=60)
     assert done.returncode == 1
     assert f"there can be no socket at {long}: AF_UNIX path too long" in done.stderr
+
+
+def restoring(kept: Path, out: Path, *before: str) -> tuple[subprocess.Popen[bytes], Path, bytes]:
+    """A restore that stands at its one block; that block, a FIFO; and what it is to give."""
+    (block,) = kept.glob("blocks/*/*")
+    content = block.read_bytes()
+    block.unlink()
+    os.mkfifo(block)
+    words = ["-m", "vcl.main", "backup", "restore", "web1", "--dir", kept, "--to", out]
+    return subprocess.Popen(["env", *before, sys.executable, *words]), block, content
+
+
+@pytest.mark.parametrize("end", [signal.SIGINT, signal.SIGHUP, signal.SIGTERM])
+def test_a_restore_that_is_ended_leaves_no_half_file(kept: Path, tmp_path: Path, end: int) -> None:
+    running, block, _ = restoring(kept, tmp_path / "out", "--default-signal")
+    with block.open("wb"):  # opens when the restore has come so far
+        running.send_signal(end)
+        assert (running.wait(60), list(tmp_path.glob("out*"))) == (128 + end, [])
+
+
+def test_under_nohup_a_restore_outlives_its_terminal(kept: Path, tmp_path: Path) -> None:
+    running, block, content = restoring(kept, tmp_path / "out", "--ignore-signal=HUP")
+    with block.open("wb") as fifo:
+        running.send_signal(signal.SIGHUP)
+        fifo.write(content)
+    assert running.wait(60) == 0
+
+
+def test_under_nohup_a_disk_is_served_on(kept: Path, tmp_path: Path) -> None:
+    socket = tmp_path / "web.nbd"
+    command = ["env", "--ignore-signal=HUP", *serve(kept, socket)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as served:
+        assert served.stdout
+        served.stdout.readline()
+        status = Path(f"/proc/{served.pid}/status").read_text()
+        served.terminate()
+    ignored = int(status.partition("SigIgn:")[2].split()[0], 16)
+    assert ignored >> (signal.SIGHUP - 1) & 1

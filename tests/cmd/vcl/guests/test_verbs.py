@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 import socket
 import subprocess
 import sys
@@ -349,7 +350,7 @@ def test_a_port_here_leads_to_the_screen_on_another_node_also_after_a_migration(
 ) -> None:
     """The address that r2 names is another VM's here."""
     assert json.loads(vcl("vnc", "web", "-o", "json").out)["node"] == "r2"
-    command = [sys.executable, "-m", "vcl.main", "vnc", "web", "--socket", api.socket]
+    command = ["nohup", sys.executable, "-m", "vcl.main", "vnc", "web", "--socket", api.socket]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as forwarding:
         try:
             assert forwarding.stdout is not None
@@ -363,6 +364,7 @@ def test_a_port_here_leads_to_the_screen_on_another_node_also_after_a_migration(
                     return screen.read()
 
             assert seen() == b"the screen at r2"
+            forwarding.send_signal(signal.SIGHUP)
             api.add(vm("web"))
             assert seen() == b"the screen at vcld"
             api.add(vm("web", "Stopped"))
