@@ -509,10 +509,8 @@ def ending_tidily() -> Iterator[None]:
         for number, handler in old.items():
             signal.signal(number, handler if handler == signal.SIG_IGN else end)
         yield
-    except BaseException:
-        if came:
-            os._exit(128 + came[0])
-        raise
+    except KeyboardInterrupt:
+        os._exit(128 + (came[0] if came else signal.SIGINT))
     finally:
         for number, handler in old.items():
             signal.signal(number, handler)

@@ -100,6 +100,18 @@ def test_a_signal_that_another_thread_takes_ends_it_too(kept: Path, tmp_path: Pa
             served.kill()
 
 
+def test_what_goes_wrong_after_the_signal_is_told(kept: Path, tmp_path: Path) -> None:
+    socket, pipe = tmp_path / "web.nbd", subprocess.PIPE
+    with subprocess.Popen(serve(kept, socket), stdout=pipe, stderr=pipe, text=True) as served:
+        assert served.stdout
+        served.stdout.readline()
+        socket.unlink()
+        socket.mkdir()
+        served.terminate()
+        assert f"error: Is a directory: {socket}" in served.communicate(timeout=30)[1]
+    assert served.returncode == 1
+
+
 def test_a_file_that_is_there_is_kept(kept: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     mine = tmp_path / "notes"
     mine.write_text("mine")
