@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import io
 from typing import TextIO
 
+from vcl.main import main
 from vcl.printing.last_line import ERASE
 from vcl.printing.progress import Progress, bar_text
 
@@ -74,3 +76,10 @@ def test_what_was_seen_first_is_told_when_it_lasts() -> None:
     for _ in range(5):
         progress.say("vm/web", "Pending", "no node has room")
     assert stream.getvalue() == "vm/web: Pending, no node has room\n"
+
+
+def test_a_verb_that_raises_need_not_take_its_line_away(tmp_path) -> None:
+    with contextlib.redirect_stderr(Terminal()) as terminal:
+        Progress(1).say("nas", "5 %")
+        assert main(["backup", "list", "--dir", str(tmp_path)]) == 1
+    assert terminal.getvalue().startswith(f"{ERASE}nas: 5 %{ERASE}error: ")
