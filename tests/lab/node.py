@@ -158,8 +158,7 @@ class LabNode:
 
     def console(self, name: str) -> str:
         """All that the guest has printed, as the file that QEMU writes has it."""
-        path = self.state / "libvirt/libvirt/console" / f"{name}.log"
-        return path.read_text(errors="replace") if path.exists() else ""
+        return cluster.printed(self.state / "libvirt/libvirt/console" / f"{name}.log")
 
     # What is.
 

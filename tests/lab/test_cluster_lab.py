@@ -184,8 +184,7 @@ def until_ticks(node: Any, count: int) -> list[int]:
     console = node.host.files / "var/lib/libvirt/tick.log"
 
     def ticks() -> list[int]:
-        text = console.read_text(errors="replace") if console.exists() else ""
-        return [int(number) for number in re.findall(r"vcl-guest: tick (\d+)", text)]
+        return [int(number) for number in re.findall(r"vcl-guest: tick (\d+)", cluster.printed(console))]
 
     cluster.until(lambda: len(ticks()) >= count, 60, "the guest ticks")
     return ticks()

@@ -10,6 +10,7 @@ It never touches this machine's own network, mounts, libvirt or Ceph; docs/lab.m
 from . import runs
 from .api import STATUS, ask, ask_for
 from .audit import WriterAudit
+from .console import printed
 from .faults import Faults, Way
 from .host import Address, Host
 from .lab import ClusterLab, cluster_lab, sweep
@@ -42,6 +43,7 @@ __all__ = [
     "foreign",
     "kept",
     "no_traceback",
+    "printed",
     "processes",
     "records",
     "runs",

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from .api import STATUS, ask
+from .console import printed
 from .host import Host, environment
 from .processes import LabFailed, until
 from .settings import LabSettings
@@ -264,8 +265,7 @@ class Node:
 
     def console(self, vm: str) -> str:
         """All that the VM has printed on this node; empty when it never ran here."""
-        path = self.console_log(vm)
-        return path.read_text(errors="replace") if path.exists() else ""
+        return printed(self.console_log(vm))
 
     def console_log(self, vm: str) -> Path:
         """Where QEMU writes it."""
