@@ -51,15 +51,24 @@ def snapshots(node: Any) -> list[dict[str, Any]]:
     return list(json.loads(node.vcl("snapshot", "list", "web", "-o", "json").stdout)["items"])
 
 
-def back_to(node: Any, least: int, most: int) -> None:
-    """The disks are those of the snapshot, which was taken between these two files."""
+def take(node: Any) -> range:
+    """Take the snapshot `s`, and wait until the guest has more files than that; how many it can have."""
+    node.until_printed("web", "vcl-guest: tick ")
+    least = newest(node)
+    assert node.vcl("snapshot", "create", "web", "s").stdout == "snapshot web/s taken: FilesystemConsistent\n"
+    most = newest(node) + 1  # a file is there before the guest tells of it, and the freeze can come between
+    node.until(lambda: newest(node) > most, what="the guest writes files")
+    return range(least, most + 1)
+
+
+def back_to(node: Any, kept: range) -> None:
+    """The disks are those of the snapshot, which has so many files."""
     assert node.vcl("snapshot", "rollback", "web", "s", "--stop", timeout=120).returncode == 0
     node.until_printed("web", "vcl-guest: booted web", times=2)
-    after = node.console("web").rpartition("vcl-guest: booted web")[2]
     node.until(lambda: "vcl-guest: file " in node.console("web").rpartition("booted web")[2], what="files")
     after = node.console("web").rpartition("booted web")[2]
     first = int(re.findall(r"vcl-guest: file (\d+)", after)[0])
-    assert least < first <= most + 1
+    assert first - 1 in kept
     assert int(re.findall(r"disk found (\d+)", after)[0]) > 0
 
 
@@ -68,15 +77,12 @@ def test_the_disks_of_a_guest_that_writes_are_in_order_at_its_snapshot(
 ) -> None:
     node.start()
     boot(node, files)
-    least = newest(node)
-    assert node.vcl("snapshot", "create", "web", "s").stdout == "snapshot web/s taken: FilesystemConsistent\n"
-    most = newest(node)
-    goes_on(node)
+    kept = take(node)
     (taken,) = snapshots(node)
     (path,) = [disk["path"] for disk in taken["disks"] if disk["name"] == "files"]
     subprocess.run(["qemu-img", "convert", "-O", "raw", path, tmp_path / "then.raw"], check=True)
     subprocess.run(["e2fsck", "-fn", tmp_path / "then.raw"], check=True)
-    back_to(node, least, most)
+    back_to(node, kept)
 
 
 def test_a_uefi_guest_in_a_shared_directory_has_its_variables_in_its_snapshot(node: Any) -> None:
@@ -102,11 +108,7 @@ def test_a_guest_on_ceph_goes_back_to_a_snapshot(node: Any, files: dict[str, Any
     node.start()
     node.write("ceph.yaml", POOL.format(conf=private_ceph.conf))
     boot(node, files, pool="ceph")
-    least = newest(node)
-    assert "FilesystemConsistent" in node.vcl("snapshot", "create", "web", "s").stdout
-    most = newest(node)
-    goes_on(node)
-    back_to(node, least, most)
+    back_to(node, take(node))
     told = node.vcl("snapshot", "clone", "web", "s", "copy")
     assert told.returncode == 0, told.stderr
     assert node.vcl("start", "copy", "--wait").returncode == 0
