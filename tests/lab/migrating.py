@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-_TICK = re.compile(r"vcl-guest: tick (\d+)")
+_TICK = re.compile(r"vcl-guest: tick (\d+)\n")
 FULL = "vcl.fill=64"
 """In MiB: so much of a guest's memory has to be copied."""
 SLOW = """\
@@ -19,6 +19,12 @@ spec: {{migration: {{bandwidth: {rate}{more}}}}}
 def ticks(proof: Any, node: str, vm: str) -> list[int]:
     """What the guest has counted, as it printed it there."""
     return [int(tick) for tick in _TICK.findall(proof.nodes[node].console(vm))]
+
+
+def ticks_across(proof: Any, vm: str, *nodes: str) -> list[int]:
+    """The same on one node after the other: it can begin a line on one and end it on the next."""
+    logs = (proof.nodes[node].console_log(vm).read_text(errors="replace") for node in nodes)
+    return [int(tick) for tick in _TICK.findall("".join(logs))]
 
 
 def migration(proof: Any, vm: str, *, by: str = "r1") -> dict[str, Any]:

@@ -52,7 +52,8 @@ _BROKEN = re.compile(r"Kernel panic|: [0-9a-f]{4} \[#1\]")
 """A panic, or the first oops: after that a guest may count on, and never let go of a disk."""
 STILL = 10.0
 """Seconds in which a guest that can would have counted on, and QEMU have suspended it."""
-_LINE = re.compile(r"vcl-guest: (?:booted|disk found (\d+)|boot (\d+) (\w+)|tick (\d+))")
+_LINE = re.compile(r"vcl-guest: (?:disk found (\d+)|boot (\d+) (\w+)|tick (\d+))\n")
+"""To its end: after a guest that was killed in the middle of a line, the next boot goes on in that line."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -50,9 +50,9 @@ def test_a_guest_counts_on_elsewhere_and_comes_back(proof: Any) -> None:
     assert proof.homes("moved") == [target]
     assert pid not in proof.pids("moved")["moved"]
     moving.counts_on(proof, target, "moved")
-    there, before = moving.ticks(proof, target, "moved"), moving.ticks(proof, source, "moved")
-    assert there[0] <= before[-1] + 1, "no tick is lost"
-    assert [*before, *there] == sorted({*before, *there}), "and none is told twice"
+    told = moving.ticks_across(proof, "moved", source, target)
+    assert moving.ticks(proof, source, "moved")[-1] + 1 in told, "no tick is lost"
+    assert told == sorted(set(told)), "and none is told twice"
     uid = proof.nodes[target].virsh("domuuid", "moved").strip()
     had, has = (certificate(proof.nodes[node].host.files / TPMS / uid) for node in (source, target))
     assert has == had, "its TPM came along"
