@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from reconciler.adapters.host.subprocesses import KEPT, run
+from tests.adapters.processes import all_end, lives
 
 
 async def test_output_errors_and_status_come_back() -> None:
@@ -49,7 +50,7 @@ async def test_a_deadline_ends_the_program_and_its_children(tmp_path: Path) -> N
     script = f"sleep 600 & echo $! $$ > {pids}; wait"
     with pytest.raises(TimeoutError):
         await run(["/bin/sh", "-c", script], timeout=2.0)
-    await _all_end(pids.read_text().split())
+    await all_end(pids.read_text().split())
 
 
 async def test_a_call_that_failed_leaves_no_pipe_open_even_if_another_process_holds_it() -> None:
@@ -84,7 +85,7 @@ async def test_a_cancelled_call_ends_the_program(tmp_path: Path) -> None:
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    assert not _lives(pid[0])
+    assert not lives(pid[0])
 
 
 @pytest.mark.parametrize("again", [False, True], ids=["once", "in each turn"])
@@ -104,9 +105,9 @@ async def test_a_call_that_is_cancelled_at_its_start_leaves_no_child_and_no_pipe
                 task.cancel()
         assert task.cancelled()
         assert _pipes() <= before
-        await _all_end([child])
+        await all_end([child])
     finally:
-        if _lives(int(child)):
+        if lives(int(child)):
             os.kill(int(child), signal.SIGKILL)
         await _is_collected(program)
 
@@ -123,7 +124,7 @@ async def test_a_program_is_killed_with_the_process_that_started_it(tmp_path: Pa
             await asyncio.sleep(0.02)
         daemon.kill()
         await daemon.wait()
-    await _all_end([pid.read_text()])
+    await all_end([pid.read_text()])
 
 
 async def test_a_flood_of_output_is_cut_and_does_not_block() -> None:
@@ -134,13 +135,6 @@ async def test_a_flood_of_output_is_cut_and_does_not_block() -> None:
 async def test_a_missing_program_is_an_os_error() -> None:
     with pytest.raises(FileNotFoundError):
         await run(["/nowhere/program"], timeout=1.0)
-
-
-async def _all_end(pids: list[str]) -> None:
-    """SIGKILL ends a process when the kernel gets to it, on a busy machine later than the sender goes on."""
-    async with asyncio.timeout(30.0):
-        while any(_lives(int(pid)) for pid in pids):
-            await asyncio.sleep(0.02)
 
 
 async def _is_collected(pid: str) -> None:
@@ -163,12 +157,3 @@ def _holding_up_the_loop(file: Path) -> str:
 def _pipes() -> set[str]:
     """The numbers of this process's descriptors that are pipes."""
     return {each.name for each in Path("/proc/self/fd").iterdir() if each.is_fifo()}
-
-
-def _lives(pid: int) -> bool:
-    """Whether it runs; one that was killed and not yet collected by its parent does not."""
-    try:
-        state = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[0]
-    except FileNotFoundError, ProcessLookupError:
-        return False
-    return state not in "ZX" and pid != os.getpid()
