@@ -86,7 +86,8 @@ async def _start(command: Sequence[str], *, fed: bool) -> Process:
 
 def bound(command: Sequence[str]) -> list[str]:
     """The command such that the kernel kills it with the thread that starts it, which has to live as long as
-    the process: that of the event loop. Raises FileNotFoundError when there is no such program."""
+    the process: that of the event loop, or one that waits for it. Raises FileNotFoundError when there is no
+    such program."""
     program = shutil.which(command[0])
     if program is None:
         raise FileNotFoundError(f"there is no program {command[0]}")

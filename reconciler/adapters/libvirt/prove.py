@@ -18,6 +18,8 @@ import time
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from reconciler.adapters.host.subprocesses import bound
+
 log = logging.getLogger(__name__)
 
 DEADLINE = 5.0
@@ -83,10 +85,10 @@ def attempt(emulator: str, accelerator: str, *, deadline: float = DEADLINE) -> P
         ]
         try:
             qemu = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+                bound(command), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE
             )
         except OSError as error:
-            return Proof(works=False, why=f"{emulator} cannot be run: {error.strerror}")
+            return Proof(works=False, why=f"{emulator} cannot be run: {error.strerror or error}")
         try:
             return _watch(qemu, accelerator, deadline)
         finally:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
+import signal
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -18,11 +19,12 @@ from reconciler.adapters.backups.readme import README
 from reconciler.adapters.backups.runner import ProcessRunner
 from reconciler.adapters.backups.target import MountedTarget
 from reconciler.adapters.backups.vcl_restore import Backup, RestoreError, raw_file
-from reconciler.resources.backups import BackupTargetSpec
+from reconciler.resources.backups import BackupJob, BackupTargetSpec
 from reconciler.resources.errors import BackupError, BackupStopped, TargetUnavailable
 from reconciler.resources.images import Restored
 from reconciler.resources.virtualmachine import DiskFormat
 from reconciler.testing.backup_runner_contract import BackupRunnerContract, quietly
+from tests.adapters.processes import all_end
 
 pytestmark = pytest.mark.slow
 
@@ -53,6 +55,11 @@ class TestProcessRunner(BackupRunnerContract):
 
     def disk(self) -> str:
         return str(self.image)
+
+    def job_of_qcow2(self) -> BackupJob:
+        job, qcow2 = self.job(1), self.image.with_suffix(".qcow2")
+        subprocess.run(["qemu-img", "convert", "-O", "qcow2", self.image, qcow2], check=True)
+        return replace(job, disks=(replace(job.disks[0], path=str(qcow2), format=DiskFormat.QCOW2),))
 
     async def test_what_a_process_says_as_it_crashes_is_in_the_log(
         self, runner: ProcessRunner, caplog: pytest.LogCaptureFixture
@@ -94,11 +101,7 @@ class TestProcessRunner(BackupRunnerContract):
     async def test_a_qcow2_image_comes_back_as_a_raw_file_and_as_a_qcow2_one(
         self, runner: ProcessRunner, tmp_path: Path
     ) -> None:
-        qcow2 = tmp_path / "web.qcow2"
-        subprocess.run(["qemu-img", "convert", "-O", "qcow2", self.image, qcow2], check=True)
-        job = self.job(1)
-        disk = replace(job.disks[0], path=str(qcow2), format=DiskFormat.QCOW2)
-        made = await runner.back_up(replace(job, disks=(disk,)), quietly)
+        made = await runner.back_up(self.job_of_qcow2(), quietly)
         assert made.read <= 3 * MIB, "the hole is not read"
         place = MountedTarget(self.place)
         backup = Backup(place, f"backups/{made.id}.vcl", None)
@@ -140,3 +143,25 @@ class TestProcessRunner(BackupRunnerContract):
         assert await runner.listed(self.target(), "web") == ()
         made = await runner.back_up(self.job(2), quietly)
         assert [each.id for each in await runner.listed(self.target(), "web")] == [made.id]
+
+    async def test_one_whose_process_is_killed_fails_and_leaves_nobody_at_its_qcow2_image(
+        self, runner: ProcessRunner
+    ) -> None:
+        job = replace(self.job_of_qcow2(), target=replace(self.target(), bandwidth=MIB // 64))
+        began = asyncio.Event()
+        async with asyncio.timeout(60):
+            task = asyncio.ensure_future(runner.back_up(job, lambda done, left, rate: began.set()))
+            await began.wait()
+            server, worker, socket = _server_of(job.disks[0].path)
+            os.kill(worker, signal.SIGKILL)
+            shutil.rmtree(socket.parent)
+            with pytest.raises(BackupError, match="its process ended with status -9"):
+                await task
+        await all_end([server])
+
+
+def _server_of(image: str) -> tuple[str, int, Path]:
+    """The process of its qemu-nbd, the parent of that, and its socket."""
+    table = subprocess.check_output(["ps", "-ww", "-C", "qemu-nbd", "-o", "pid,ppid,args"], text=True)
+    ((server, parent, *_, socket, _),) = [line.split() for line in table.splitlines() if line.endswith(image)]
+    return server, int(parent), Path(socket.removeprefix("--socket="))

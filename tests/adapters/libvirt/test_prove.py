@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import os
+import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from reconciler.adapters.libvirt import prove
+from tests.adapters.processes import all_end
 
 QEMU = "/usr/bin/qemu-system-x86_64"
 
@@ -39,10 +44,19 @@ def test_a_guest_that_hangs_proves_the_contrary_and_is_gone(tmp_path: Path) -> N
     assert not Path("/proc", pid.read_text().strip()).exists()
 
 
+async def test_the_test_guest_ends_with_a_daemon_that_is_killed(tmp_path: Path) -> None:
+    pid = tmp_path / "pid"
+    qemu = script(tmp_path / "qemu", f"echo $$ > {pid}; kill -9 $PPID; exec sleep 60")
+    words = f"from reconciler.adapters.libvirt import prove; prove.attempt({qemu!r}, 'kvm', deadline=60.0)"
+    daemon = subprocess.run([sys.executable, "-c", words], env=os.environ | {"TMPDIR": str(tmp_path)})
+    assert daemon.returncode == -signal.SIGKILL
+    await all_end([pid.read_text()])
+
+
 def test_a_refusal_is_passed_on(tmp_path: Path) -> None:
     qemu = script(tmp_path / "qemu", "echo 'failed to initialize kvm: Permission denied' >&2; exit 1")
     assert prove.attempt(qemu, "kvm").why.endswith("failed to initialize kvm: Permission denied")
-    assert "cannot be run" in prove.attempt(str(tmp_path / "absent"), "kvm").why
+    assert "cannot be run: there is no program" in prove.attempt(str(tmp_path / "absent"), "kvm").why
 
 
 def test_a_proof_is_kept_for_the_same_qemu(tmp_path: Path, device: Path) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 from reconciler.adapters.backups.making.raw_file import RawFileSource
 from reconciler.adapters.disks.nbd import NbdReader
 from reconciler.adapters.disks.qemu_img import QemuImg
+from reconciler.adapters.host.subprocesses import bound
 from reconciler.planning.backups.changes import Change
 from reconciler.ports.backups import BackupSource
 from reconciler.resources.virtualmachine import DiskFormat
@@ -74,7 +75,7 @@ def image_file(path: str, format: DiskFormat, image: str) -> Iterator[BackupSour
     with tempfile.TemporaryDirectory(prefix="vcl-backup-") as scratch:
         socket = Path(scratch, "nbd")
         words = ["--read-only", f"--shared={_READERS}", "--persistent", f"--format={format}"]
-        serving = subprocess.Popen(["qemu-nbd", *words, f"--socket={socket}", path])
+        serving = subprocess.Popen(bound(["qemu-nbd", *words, f"--socket={socket}", path]))
         try:
             source = QcowSource(socket, image, extents)
             try:
