@@ -34,13 +34,13 @@ class NbdReader:
         magic, options, _ = _GREETING.unpack(self._receive(_GREETING.size))
         if (magic, options) != (b"NBDMAGIC", b"IHAVEOPT"):
             raise ImageInvalid("qemu-nbd speaks another protocol than NBD")
-        self._socket.sendall(struct.pack(">I", _FIXED | _NO_ZEROES))
-        self._socket.sendall(_OPTION.pack(b"IHAVEOPT", _EXPORT_NAME, 0))
+        self._send(struct.pack(">I", _FIXED | _NO_ZEROES))
+        self._send(_OPTION.pack(b"IHAVEOPT", _EXPORT_NAME, 0))
         self.size: int = _EXPORT.unpack(self._receive(_EXPORT.size))[0]
 
     def read(self, offset: int, length: int) -> bytes:
         """These bytes."""
-        self._socket.sendall(_REQUEST.pack(_ASK, 0, _READ, offset, offset, length))
+        self._send(_REQUEST.pack(_ASK, 0, _READ, offset, offset, length))
         magic, error, handle = _REPLY.unpack(self._receive(_REPLY.size))
         if magic != _ANSWER or handle != offset or error:
             raise ImageInvalid(f"the source cannot be read at {offset} (error {error} of qemu-nbd)")
@@ -54,6 +54,12 @@ class NbdReader:
             pass  # it has ended already
         finally:
             self._socket.close()
+
+    def _send(self, data: bytes) -> None:
+        try:
+            self._socket.sendall(data)
+        except OSError as error:
+            raise ImageInvalid(f"qemu-nbd does not answer: {error}") from error
 
     def _receive(self, length: int) -> bytes:
         buffer = bytearray(length)
