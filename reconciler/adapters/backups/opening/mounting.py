@@ -20,6 +20,7 @@ from reconciler.adapters.backups.opening.serving import BackedDisk, writable
 from reconciler.resources.errors import BackupError
 
 _START_SECONDS = 30.0
+_END_SECONDS = 10.0
 _SECTOR = 512
 
 
@@ -71,7 +72,12 @@ def _as_file(scratch: Path) -> Iterator[Path]:
         yield file
     finally:
         daemon.terminate()
-        daemon.wait()
+        try:
+            daemon.wait(_END_SECONDS)
+        except subprocess.TimeoutExpired:
+            daemon.kill()
+            daemon.wait(_END_SECONDS)
+        _unmount(str(scratch.resolve() / file.name))  # only one that ends in order does so itself
 
 
 def _partitions(file: Path) -> list[tuple[str, int, int]]:
@@ -93,6 +99,13 @@ def _mount(file: Path, offset: int, length: int, place: Path) -> Iterator[None]:
         try:
             yield
         finally:
-            output_of("umount", "--lazy", str(place))
+            _unmount(device)  # not the place: a person may have unmounted it, and another mount is there
     finally:
         output_of("losetup", "--detach", device)
+
+
+def _unmount(name: str) -> None:
+    """A device or a place, if it is mounted."""
+    table = Path("/proc/self/mounts").read_text(encoding="utf-8", errors="replace")
+    if any(name in line.split()[:2] for line in table.splitlines()):
+        output_of("umount", "--lazy", "--all-targets", name)

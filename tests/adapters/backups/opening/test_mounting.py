@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
+import signal
 import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +14,8 @@ import pytest
 
 from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.making.raw_file import RawFileSource
+from reconciler.adapters.backups.opening import mounting
+from reconciler.adapters.backups.opening.commands import output_of
 from reconciler.adapters.backups.opening.mounting import mounted
 from reconciler.adapters.backups.opening.serving import BackedDisk
 from reconciler.adapters.backups.vcl_restore import Backup, Plain
@@ -29,11 +34,27 @@ def needs_root() -> None:
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Iterator[Path]:
+def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """In the end nothing is mounted, and no loop device has the medium that it got: other tests use the same
+    devices, and the kernel numbers their media."""
+    media: dict[Path, str] = {}
+
+    def noting(*command: str) -> str:
+        said = output_of(*command)
+        if "--find" in command:
+            number = Path("/sys/block", Path(said.strip()).name, "diskseq")
+            media[number] = number.read_text()
+        return said
+
+    monkeypatch.setattr(mounting, "output_of", noting)
     (tmp_path / "place").mkdir()
     yield tmp_path / "place"
     assert str(tmp_path) not in Path("/proc/self/mounts").read_text(encoding="utf-8")
-    assert "vcl-backup-" not in subprocess.run(["losetup", "--all"], capture_output=True, text=True).stdout
+    assert media
+    deadline = time.monotonic() + 30.0  # a device is let go when the last one who looks at it has closed it
+    while kept := [number for number, ours in media.items() if number.read_text() == ours]:
+        assert time.monotonic() < deadline, kept
+        time.sleep(0.02)
 
 
 def file_system(path: Path, words: str) -> bytes:
@@ -94,6 +115,41 @@ def test_one_that_was_in_use_when_the_snapshot_was_taken_is_in_order(tmp_path: P
     assert "needs_recovery" in features
     with mounted(backed_up(now), place, pytest.fail):
         assert (place / "late").read_text(encoding="utf-8") == "written"
+
+
+def test_what_is_beneath_stays_mounted_when_a_person_has_unmounted_the_disk(
+    tmp_path: Path, place: Path
+) -> None:
+    file_system(tmp_path, "127.0.0.1")
+    subprocess.run(["mount", "-t", "tmpfs", "beneath", place], check=True)
+    try:
+        with mounted(backed_up(tmp_path / "image"), place, pytest.fail):
+            subprocess.run(["umount", place], check=True)
+        assert place.is_mount()
+    finally:
+        subprocess.run(["umount", place], check=False)
+
+
+def test_a_disk_that_a_person_has_bound_to_another_place_leaves_both(tmp_path: Path, place: Path) -> None:
+    file_system(tmp_path, "127.0.0.1")
+    (other := tmp_path / "other").mkdir()
+    with mounted(backed_up(tmp_path / "image"), place, pytest.fail):
+        subprocess.run(["mount", "--bind", place, other], check=True)
+    assert [*place.iterdir(), *other.iterdir()] == []
+
+
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP], ids=["is killed", "hangs"])
+def test_nothing_is_left_of_a_qemu_that(number, tmp_path, place, monkeypatch) -> None:
+    monkeypatch.setattr(mounting, "_END_SECONDS", 0.5)
+    file_system(tmp_path, "127.0.0.1")
+    with mounted(backed_up(tmp_path / "image"), place, pytest.fail):
+        qemu = int(subprocess.check_output(["pgrep", "-P", str(os.getpid()), "qemu-storage"]))
+        (scratch,) = re.findall(
+            r"/var/tmp/vcl-backup-\w+(?=/disk)", Path(f"/proc/{qemu}/cmdline").read_text()
+        )
+        os.kill(qemu, number)
+    assert not Path(scratch).exists()
+    assert not Path(f"/proc/{qemu}").exists()
 
 
 def test_a_disk_without_any_says_so(tmp_path: Path, place: Path) -> None:
