@@ -17,6 +17,7 @@ from pathlib import Path
 
 from reconciler.adapters.backups.opening.commands import output_of
 from reconciler.adapters.backups.opening.serving import BackedDisk, writable
+from reconciler.adapters.host.subprocesses import LAST_WORDS_SECONDS
 from reconciler.resources.errors import BackupError
 
 _START_SECONDS = 30.0
@@ -76,7 +77,7 @@ def _as_file(scratch: Path) -> Iterator[Path]:
             daemon.wait(_END_SECONDS)
         except subprocess.TimeoutExpired:
             daemon.kill()
-            daemon.wait(_END_SECONDS)
+            daemon.wait(LAST_WORDS_SECONDS)
         _unmount(str(scratch.resolve() / file.name))  # only one that ends in order does so itself
 
 
