@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 import os
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
@@ -16,6 +14,7 @@ from reconciler.ports.fencer import Fencer
 from reconciler.resources.errors import FenceFailed
 from reconciler.resources.fencing import FenceOrder, PoweredOff
 from reconciler.testing.fencer_contract import CountingGuard, FencerContract
+from tests.adapters.processes import all_end
 
 STUB = """#!/bin/sh
 # A fence agent: parameters on standard input; status exits with 0 for on, 2 for off.
@@ -129,11 +128,7 @@ async def test_a_failure_is_told_without_the_password(fencer: AgentFencer) -> No
 async def test_a_dead_bmc_ends_with_its_whole_process_group(fencer: AgentFencer, tmp_path: Path) -> None:
     with pytest.raises(FenceFailed, match="did not finish `off` of r3 in time"):
         await fencer.fence(order(mode="hang"), CountingGuard(), timeout=4.0)
-    state = Path("/proc", (tmp_path / "child").read_text().strip(), "stat")
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        async with asyncio.timeout(30):
-            while state.read_text().rpartition(")")[2].split()[0] not in "ZX":
-                await asyncio.sleep(0.05)
+    await all_end([(tmp_path / "child").read_text()])
 
 
 @pytest.mark.parametrize(
