@@ -5,6 +5,7 @@ Exit codes are kubectl's: 0 done, 1 failed, 130 after Ctrl-C, 141 when the reade
 
 from __future__ import annotations
 
+import io
 import os
 import sys
 from collections.abc import Sequence
@@ -49,6 +50,7 @@ Example:
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command line and return its exit code."""
     try:
+        _print_any_text()
         code = _run(list(sys.argv[1:] if argv is None else argv))
         sys.stdout.flush()
     except BrokenPipeError:
@@ -62,6 +64,17 @@ def main(argv: Sequence[str] | None = None) -> int:
         complain(f"{error.strerror or error}{where}; {cure}")
         return 1
     return code
+
+
+def _print_any_text() -> None:
+    """Files and pipes get UTF-8 in every locale, as `vcl apply` reads it, and file names as they are. A
+    terminal with another encoding gets the letters that it has."""
+    out = sys.stdout
+    if isinstance(out, io.TextIOWrapper):
+        if out.isatty() and out.encoding != "utf-8":
+            out.reconfigure(errors="replace")
+        else:
+            out.reconfigure(encoding="utf-8", errors="surrogateescape")
 
 
 def _run(argv: list[str]) -> int:
@@ -84,6 +97,12 @@ def _run(argv: list[str]) -> int:
         return failed
     except typer.TyperException as error:
         print(f"error: {_usage(error)}", file=sys.stderr)
+        return failed
+    except UnicodeEncodeError:  # not refused beforehand: such a word may name a file
+        odd = [shown for word in argv if (shown := word.encode(errors="replace").decode()) != word]
+        if not odd:
+            raise
+        complain(f"'{odd[0]}' holds bytes that are no text; type it again, or set LANG as your terminal is")
         return failed
     except KeyboardInterrupt, typer.Abort:
         return 130
