@@ -100,8 +100,9 @@ def _whole(server: str) -> str:
 
 def _tls(context: Context) -> ssl.SSLContext:
     """Trusts the cluster's own authority alone, if the context has one, else those of this machine."""
+    ca = context.ca.encode("ascii", "replace").decode()  # ssl takes no other letters, not even in comments
     try:
-        return ssl.create_default_context(cadata=context.ca or None)
+        return ssl.create_default_context(cadata=ca or None)
     except ssl.SSLError as error:
         raise InvalidInput(
             f"the CA certificate of context '{context.name}' cannot be read",

@@ -10,6 +10,7 @@ from typing import Annotated
 
 import typer
 
+from reconciler.resources.encodings import decode
 from vcl.verbs.registry import EPILOG
 
 Name = Annotated[str, typer.Argument(metavar="NAME")]
@@ -63,7 +64,7 @@ def set_context(
     if server:
         access = replace(access, servers=tuple(each.strip().rstrip("/") for each in server.split(",")))
     if ca is not None:
-        access = replace(access, ca=ca.read_text(encoding="utf-8"))
+        access = replace(access, ca=decode(ca.read_bytes())[0])
     if token_file:
         access = replace(access, token=_token(token_file))
     if not access.servers:
@@ -168,7 +169,7 @@ def _token(file: str) -> str:
 
         text = getpass.getpass("Token: ")
     else:
-        text = sys.stdin.read() if file == "-" else Path(file).read_text(encoding="utf-8")
+        text, _ = decode(sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes())
     token = text.strip()
     if not token or not token.isascii() or len(token.split()) != 1:
         raise UsageError("that is no token", cure="it is the one word that 'vcl user create' printed")

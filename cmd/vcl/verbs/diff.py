@@ -125,10 +125,11 @@ def _external(program: str, pairs: Sequence[Pair]) -> int:
                 target.parent.mkdir(parents=True, exist_ok=True)
                 target.write_bytes(data)
         sys.stdout.flush()
-        command = [*shlex.split(program), f"{top}/LIVE", f"{top}/MERGED"]
         try:
+            command = [*shlex.split(program), f"{top}/LIVE", f"{top}/MERGED"]
             return subprocess.run(command, check=False).returncode
-        except OSError as error:
+        except (OSError, ValueError) as error:
+            why = error.strerror if isinstance(error, OSError) else error
             raise VclError(
-                f"cannot run '{program}': {error.strerror}", cure="correct or unset VCL_EXTERNAL_DIFF"
+                f"cannot run '{program}': {why}", cure="correct or unset VCL_EXTERNAL_DIFF"
             ) from error

@@ -7,8 +7,10 @@ from pathlib import Path
 
 import pytest
 from vcl.api.contexts import chosen_context, read_contexts
+from vcl.api.remote import Https
 from vcl.main import main, split_globals
 
+from reconciler.adapters.membership.trust.pki import make_ca
 from reconciler.resources.errors import NotFound, VclError
 
 
@@ -86,12 +88,15 @@ def test_a_service_without_a_home_has_no_context(home: Path, monkeypatch: pytest
         ["--server", "https://r1:x"],
         ["--server", "https://r1", "--ca", "{}/two-words"],
         ["--server", "https://r1", "--token-file", "{}/two-words"],
+        ["--server", "https://r1", "--ca", "{}/no-text"],
+        ["--server", "https://r1", "--token-file", "{}/no-text"],
     ],
 )
 def test_what_cannot_work_is_not_kept(
     home: Path, more: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     (home / "two-words").write_text("no token")
+    (home / "no-text").write_bytes(b"0\x82\x01\xf6")
     assert main(["config", "set-context", "home", *(each.format(home) for each in more)]) == 1
     assert "error: " in capsys.readouterr().err
     assert read_contexts().contexts == {}
@@ -101,3 +106,16 @@ def test_contexts_that_cannot_be_looked_at_do_not_mean_this_node(home, capsys):
     (home / ".config").symlink_to("x" * 300)  # an error that root gets too
     assert main(["delete", "vm", "web"]) == 1
     assert f"{home}/.config/vcl/config.yaml cannot be read: File name too long" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_token_and_a_certificate_are_read_however_they_were_saved(home, encoding):
+    make_ca(home)
+    ca = f"# Büro\n{(home / 'ca.crt').read_text()}"
+    (home / "saved.crt").write_text(ca, encoding, newline="\r\n")
+    (home / "token").write_text("abc\n", encoding, newline="\r\n")
+    files = ["--ca", str(home / "saved.crt"), "--token-file", str(home / "token")]
+    assert main(["config", "set-context", "home", "--server", "https://r1", *files]) == 0
+    found = chosen_context("home")
+    assert found.token == "abc"
+    assert len(Https(found).tls.get_ca_certs()) == 1

@@ -332,8 +332,11 @@ def test_diff_can_be_shown_by_the_users_own_program(
     result = vcl("diff", "-f", str(web))
     assert result.code == 1
     assert "LIVE/web.yaml" in result.out
-    monkeypatch.setenv("VCL_EXTERNAL_DIFF", "/nonexistent")
-    assert vcl("diff", "-f", str(web)).code == 2
+    for wrong in ("/nonexistent", "diff 'half quoted"):
+        monkeypatch.setenv("VCL_EXTERNAL_DIFF", wrong)
+        result = vcl("diff", "-f", str(web))
+        assert result.code == 2
+        assert "correct or unset VCL_EXTERNAL_DIFF" in result.err
 
 
 def test_edit_saves_the_bytes_of_the_editor(vcl: Any, api: Any, editor: Any) -> None:
