@@ -10,12 +10,14 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import re
 import secrets
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from reconciler.adapters.backups.readme import README, SCRIPT, SUMS, about
 from reconciler.adapters.backups.vcl_restore import Unreadable, reading
+from reconciler.adapters.host.local_files import MOUNTS
 from reconciler.ports.backups import Found
 from reconciler.resources.errors import NoSpace, TargetUnavailable
 
@@ -191,8 +193,7 @@ def _is_local(path: Path) -> bool:
     device = os.stat(path).st_dev
     wanted = f"{os.major(device)}:{os.minor(device)}"
     with contextlib.suppress(OSError):
-        for line in Path("/proc/self/mountinfo").read_text().splitlines():
-            before, _, after = line.partition(" - ")
-            if before.split()[2] == wanted:
-                return after.split()[0] in _LOCAL
+        table = MOUNTS.read_text("utf-8", "replace")
+        if found := re.search(rf"^\d+ \d+ {wanted} .*? - (\S+)", table, re.MULTILINE):
+            return found[1] in _LOCAL
     return False

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -87,3 +88,11 @@ def test_a_file_system_of_this_host_alone_needs_no_patience(small: Path) -> None
     target = MountedTarget.make(small)
     assert target.patience == 0.0
     target.close()
+
+
+@pytest.mark.parametrize("name", [b"B\xfccher", "a\u2028b".encode()])
+def test_the_names_of_other_mounts_do_not_matter(tmp_path: Path, name: bytes) -> None:
+    script = 'mkdir "$1" here && mount -t tmpfs a "$1" && mount -t tmpfs b here && "$2" -c "$3"'
+    code = f"from {MountedTarget.__module__} import *; print(MountedTarget.make(Path('here')).patience)"
+    apart = ["unshare", "--mount", "sh", "-c", script, "sh", name, sys.executable, code]
+    assert subprocess.check_output(apart, cwd=tmp_path, timeout=60) == b"0.0\n"

@@ -15,7 +15,7 @@ def output_of(*command: str) -> str:
         done = subprocess.run(
             command,
             capture_output=True,
-            text=True,
+            errors="replace",
             check=False,
             timeout=_COMMAND_SECONDS,
             stdin=subprocess.DEVNULL,

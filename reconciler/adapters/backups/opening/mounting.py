@@ -65,7 +65,7 @@ def _as_file(scratch: Path) -> Iterator[Path]:
         deadline = time.monotonic() + _START_SECONDS
         while not os.path.ismount(file):
             if daemon.poll() is not None:
-                said = words.read_text(encoding="utf-8").strip() or f"status {daemon.returncode}"
+                said = words.read_text("utf-8", "replace").strip() or f"status {daemon.returncode}"
                 raise BackupError(f"QEMU cannot show the disk: {said}", cure="it needs FUSE, also when built")
             if time.monotonic() > deadline:
                 raise BackupError(f"QEMU did not show the disk within {_START_SECONDS:g} s")
