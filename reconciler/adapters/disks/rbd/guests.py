@@ -34,7 +34,7 @@ def find_key(cluster: Cluster, user: str, keyring: str | None) -> str:
     that user, or from the monitors. Blocks. Raises PoolUnavailable."""
     for path in [keyring] if keyring else _keyrings(cluster, user):
         try:
-            key = key_in(Path(path).read_text(), user)
+            key = key_in(Path(path).read_text("utf-8", "replace"), user)
         except OSError as error:
             if keyring:
                 raise PoolUnavailable(
@@ -83,7 +83,8 @@ def guest_conf(text: str, user: str) -> str:
     """A Ceph configuration for QEMU: the host's own, with vcl's options for this user on top."""
     options = {"rbd_blocklist_expire_seconds": FENCE_SECONDS, **IMPATIENCE}
     lines = [f"{name.replace('_', ' ')} = {value}" for name, value in options.items()]
-    return f"{_HEAD}{text.rstrip()}\n\n[client.{user}]\n" + "\n".join(lines) + "\n"
+    head = _HEAD if _SECTION.search(text) else f"{_HEAD}[global]\n"  # Ceph takes one option alone without
+    return f"{head}{text.rstrip()}\n\n[client.{user}]\n" + "\n".join(lines) + "\n"
 
 
 def place_conf(source: str, state: Path, name: str, user: str) -> str:
@@ -112,7 +113,7 @@ def write_conf(source: str, target: Path, user: str) -> None:
     """Make `target` from the configuration file `source`, unless it says so already. Raises
     PoolUnavailable."""
     try:
-        text = guest_conf(Path(source).read_text(), user).encode()
+        text = guest_conf(Path(source).read_text("utf-8", "replace"), user).encode()
         target.parent.mkdir(mode=0o711, parents=True, exist_ok=True)
         _put(target, text)
     except OSError as error:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+import rados
 
 from reconciler.adapters.ceph.blocklist import Entries
 from reconciler.adapters.disks.rbd import guests
@@ -100,6 +101,22 @@ def test_the_guests_configuration_is_the_hosts_with_vcls_options_and_made_once(t
     assert target.stat().st_ino == first.st_ino
     with pytest.raises(PoolUnavailable, match=r"nowhere\.conf"):
         guests.write_conf(str(tmp_path / "nowhere.conf"), target, "qemu")
+
+
+@pytest.mark.parametrize("text", ["", "# Büro\r\n[global]\r\n", "[global] # all\n"])
+def test_what_ceph_reads_of_the_hosts_configuration_it_reads_of_the_guests(tmp_path: Path, text: str) -> None:
+    source, target = tmp_path / "ceph.conf", tmp_path / "guests.conf"
+    source.write_bytes(f"{text}mon host = 127.0.0.1\n".encode())
+    guests.write_conf(str(source), target, "qemu")
+    for path in (source, target):
+        handle = rados.Rados(conffile=str(path), name="client.qemu")  # it connects to nothing
+        assert handle.conf_get("mon_host") == "127.0.0.1"
+        handle.shutdown()
+
+
+def test_a_keyring_with_a_comment_in_another_encoding_gives_its_key(tmp_path: Path) -> None:
+    (tmp_path / "keyring").write_bytes(b"# B\xfcro\n[client.qemu]\nkey = QUJD\n")
+    assert guests.find_key(None, "qemu", str(tmp_path / "keyring")) == "QUJD"
 
 
 @pytest.fixture
