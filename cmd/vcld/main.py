@@ -97,6 +97,10 @@ def _settle() -> None:
 
 def main() -> None:
     """The entry point."""
+    # Names of files go to other nodes and to libvirt, so they cannot go by the locale. Python takes this, its
+    # default from 3.15 on, only at its start; the workers of backups inherit it.
+    if sys.getfilesystemencoding() != "utf-8" and os.environ.get("PYTHONUTF8") != "1":
+        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "PYTHONUTF8": "1"})
     # Ceph's and libvirt's libraries can crash the process or hang in it: its log then says where.
     faulthandler.enable()
     faulthandler.register(signal.SIGALRM, chain=True)

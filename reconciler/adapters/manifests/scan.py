@@ -8,6 +8,7 @@ none of its commands can pass unseen between the two.
 
 from __future__ import annotations
 
+import locale
 import os
 import stat
 import time
@@ -157,6 +158,8 @@ class Scanner:
 
     def _entry(self, entry: os.DirEntry[str], path: str, found: _Finding, known: dict[str, _Known]) -> None:
         why = _unusable_name(path)
+        if _in_old_encoding(path):
+            found.problems.append(f"{_shown(path)} {why}")
         target = entry.path
         if not why and entry.is_symlink():
             target, why = self._follow(entry.path)
@@ -245,6 +248,12 @@ def _unusable_name(path: str) -> str:
     except UnicodeEncodeError:
         return "has a name that is not UTF-8; rename it"
     return "has a path that is too long; shorten it" if len(key) > MAX_KEY else ""
+
+
+def _in_old_encoding(path: str) -> bool:
+    """Whether a name is not UTF-8, but text in the host's locale. Releases that went by the locale took such
+    a file, so its objects must not count as deleted."""
+    return _shown(path) != path and "\ufffd" not in os.fsencode(path).decode(locale.getencoding(), "replace")
 
 
 def _shown(path: str) -> str:

@@ -139,6 +139,14 @@ async def test_names_that_no_store_could_hold_are_reported(
     ]
 
 
+async def test_a_name_in_the_hosts_own_encoding_holds_deletions_back(directory, root, monkeypatch) -> None:
+    (root / os.fsdecode("größe.yaml".encode("latin-1"))).write_text("a")
+    assert (await look(directory)).complete
+    monkeypatch.setattr("locale.getencoding", lambda: "ISO-8859-1")
+    scan = await look(directory)
+    assert (scan.complete, scan.problem) == (False, "gr??e.yaml has a name that is not UTF-8; rename it")
+
+
 async def test_nesting_has_a_limit(directory: LocalManifestDirectory, root: Path) -> None:
     deep = root.joinpath(*["d"] * 40)
     deep.mkdir(parents=True)

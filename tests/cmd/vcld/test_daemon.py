@@ -415,3 +415,13 @@ def test_one_node_alone_shows_its_cluster_and_what_does_not_agree(node) -> None:
     assert wide[0].split()[:6] == ["NAME", "STATUS", "ROLES", "RANK", "AGE", "VERSION"]
     assert wide[1].split()[:4] == ["r1", "Ready", "master", "0"]
     assert " 1/1024 " in wide[1]
+
+
+def test_names_of_files_are_utf8_in_every_locale(node, monkeypatch) -> None:
+    with monkeypatch.context() as host:
+        for name, value in {"LC_ALL": "C", "PYTHONUTF8": "0"}.items():  # the one that every host has
+            host.setenv(name, value)
+        node.start()
+    node.save("web").rename(node.manifests / "größe.yaml")
+    node.until(lambda: "größe.yaml, line 1" in node.vcl("describe", "vm", "web").stdout)
+    assert node.end() == 0

@@ -38,8 +38,8 @@ class Warm:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        command, pipe = [sys.executable, str(Path(__file__).resolve())], subprocess.PIPE
-        self._child = subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True)
+        command = [sys.executable, "-X", "utf8", str(Path(__file__).resolve())]  # or vcld starts itself anew
+        self._child = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def start(self, first: int, log: Path, kept: str, environment: dict[str, str]) -> None:
         """Start vcld on the machine with that first process; `kept`: there, the file for its number."""

@@ -177,7 +177,7 @@ def _make_seed(image: Path, files: Mapping[str, str], name: str) -> None:
         content, made = Path(scratch, "content"), Path(scratch, "seed.iso")
         content.mkdir()
         for file, text in sorted(files.items()):
-            (content / file).write_text(text)
+            (content / file).write_text(text, "utf-8")
         arguments = ["-quiet", "-output", str(made), "-volid", SEED_LABEL, "-joliet", "-rock", str(content)]
         if problem := _complaint([*command, *arguments]):
             raise StartFailed(
@@ -198,7 +198,9 @@ def _publish(made: Path, image: Path) -> None:
 def _complaint(command: list[str]) -> str:
     """What the program complained about; empty when it succeeded."""
     try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_ISO_SECONDS, check=False)
+        done = subprocess.run(
+            command, capture_output=True, errors="replace", timeout=_ISO_SECONDS, check=False
+        )
     except subprocess.TimeoutExpired:
         return f"no end after {_ISO_SECONDS:.0f} s"
     if done.returncode == 0:
