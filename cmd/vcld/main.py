@@ -101,6 +101,8 @@ def main() -> None:
     # default from 3.15 on, only at its start; the workers of backups inherit it.
     if sys.getfilesystemencoding() != "utf-8" and os.environ.get("PYTHONUTF8") != "1":
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "PYTHONUTF8": "1"})
+    # QEMU's user has to enter our directories, and nobody else may write there. Who reads, the host decides.
+    os.umask(os.umask(0o077) & 0o066 | 0o022)
     # Ceph's and libvirt's libraries can crash the process or hang in it: its log then says where.
     faulthandler.enable()
     faulthandler.register(signal.SIGALRM, chain=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import stat
 import subprocess
 from typing import Any
 
@@ -84,3 +85,12 @@ def test_a_stop_is_graceful_and_a_forced_one_is_not(node: Any) -> None:
     assert node.vcl("stop", "web", "--force", "--wait").returncode == 0
     assert node.qemus("web") == []
     assert node.console("web").count("vcl-guest: bye") == 1
+
+
+@pytest.mark.parametrize("umask", ["077", "000"])
+def test_whatever_the_umask_qemu_reaches_its_files_and_no_stranger_can_write_there(node, umask) -> None:
+    node.prefix = ("sh", "-c", f'umask {umask}; exec "$@"', "sh")
+    node.start()
+    node.save("web", cloudInit={"userData": "#cloud-config\n"}, disks=[{"name": "data", "size": "1Mi"}])
+    node.until_phase("web", "Running")
+    assert [path for path in node.state.rglob("*") if path.stat().st_mode & stat.S_IWOTH] == []
