@@ -19,7 +19,7 @@ debian demo   qemu-system-x86 qemu-utils busybox-static zstd xorriso
 debian lab    ceph-common ceph-mon ceph-osd ceph-mgr python3-rados python3-rbd qemu-block-extra
 debian lab    dpkg-dev librados-dev librbd-dev util-linux iproute2 nftables openssl
 debian tests  chromium ovmf cpio libxml2-utils nut-server nut-client systemd xfsprogs spin debootstrap
-debian tests  swtpm swtpm-tools
+debian tests  swtpm swtpm-tools libvirt-l10n
 
 gentoo demo   dev-lang/python dev-python/pip dev-python/libvirt-python app-emulation/libvirt
 gentoo demo   app-emulation/qemu sys-apps/busybox dev-libs/libisoburn sys-kernel/gentoo-kernel-bin

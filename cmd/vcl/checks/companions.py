@@ -32,6 +32,31 @@ def virtlogd(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     )
 
 
+def libvirt_language(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
+    """libvirt speaks English: vcl knows why a start failed by the words of the error."""
+    asked = "vcl-doctor"  # no such type: it refuses, and names it
+    told = machine.run(["virsh", "-c", LIBVIRT_URI, "domcapabilities", "--virttype", asked])
+    if told is None or asked not in told.text:
+        return
+    if "invalid argument" in told.text:
+        yield Finding(check="libvirt-language", level=Level.OK, message="libvirt answers in English")
+        return
+    daemon = "virtqemud" if machine.exists(f"{SOCKETS}/virtqemud-sock") else "libvirtd"
+    unreadable = "\ufffd" in told.text
+    harm = "not in UTF-8: no VM will start" if unreadable else "failed starts are told without their cure"
+    how = (
+        f"`systemctl edit {daemon}`, and add Environment=LC_ALL=C.UTF-8 LANGUAGE=C below [Service]"
+        if machine.systemd
+        else f"add `export LC_ALL=C.UTF-8 LANGUAGE=C` to /etc/conf.d/{daemon}"
+    )
+    yield Finding(
+        check="libvirt-language",
+        level=Level.FAIL if unreadable else Level.WARN,
+        message=f"{daemon} answers in the language of this host, and {harm}",
+        cure=f"{how}; then restart {daemon}, guests run on",
+    )
+
+
 def libvirt_drivers(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     """libvirt keeps keys and has networks, if they are used: each may be a package or a daemon apart."""
     nics = (nic for vm in vcld.vms for nic in (vm.get("spec") or {}).get("interfaces") or ())

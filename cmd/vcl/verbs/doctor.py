@@ -33,6 +33,7 @@ CHECKS: tuple[Check, ...] = (
     virtualization.qemu,
     virtualization.kvm,
     companions.virtlogd,
+    companions.libvirt_language,
     companions.libvirt_drivers,
     companions.libvirt_workers,
     companions.ceph_driver,

@@ -23,6 +23,7 @@ from reconciler.adapters.libvirt.bridges import bridges
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.link import Link
 from reconciler.adapters.libvirt.connection.options import Options, Virtualization
+from reconciler.adapters.libvirt.connection.sentences import Sentence, says
 from reconciler.adapters.libvirt.firmware import find_secure_uefi, find_uefi
 from reconciler.adapters.libvirt.processors import best, choose, lacks
 from reconciler.domainxml.host import HostProfile, UefiFirmware
@@ -190,7 +191,7 @@ def _networks(connection: libvirt.virConnect, renew: Callable[[], None]) -> Host
         if not failures.is_answer(error):
             raise
         active = None  # a libvirt without networks
-        if "socket is closed" in failures.text(error):
+        if says(error, Sentence.SOCKET_CLOSED):
             renew()  # virtnetworkd was restarted, and this connection never reaches it again
     here = not urlsplit(connection.getURI()).hostname
     try:

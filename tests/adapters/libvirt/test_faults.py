@@ -391,3 +391,12 @@ async def _listed(controller: Controller) -> tuple[Observed, ...]:
 
 def _is(pid: int, uid: str) -> bool:
     return uid.encode() in Path(f"/proc/{pid}/cmdline").read_bytes()
+
+
+async def test_an_error_that_is_not_utf8_leaves_the_domain_unknown(controller, vm, monkeypatch) -> None:
+    def lookup(*_):  # as the bindings take "no such domain" from a libvirtd in a Latin-1 locale
+        raise SystemError("virDomainLookupByName returned a result with an exception set")
+
+    monkeypatch.setattr("libvirtmod.virDomainLookupByName", lookup)
+    with pytest.raises(ControllerUnavailable, match=r"answer cannot be read.*vcl doctor"):
+        await controller.lifecycle.observe("absent", uid=vm("absent").uid, timeout=20)

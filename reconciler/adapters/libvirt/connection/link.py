@@ -157,6 +157,9 @@ class Link:
                     if failures.is_answer(error):
                         raise failures.translate(error, what=what) from error
                     raise
+                except (UnicodeDecodeError, SystemError) as error:  # the bindings', at an error not in UTF-8
+                    why = f"libvirtd's answer cannot be read ({error.__cause__ or error})"
+                    raise ControllerUnavailable(f"cannot {what}: {why}", cure="run `vcl doctor`") from error
         except libvirt.libvirtError as error:
             session.lost.set()
             raise ControllerUnavailable(

@@ -16,6 +16,7 @@ import libvirt
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.link import Link
 from reconciler.adapters.libvirt.connection.pool import close
+from reconciler.adapters.libvirt.connection.sentences import Sentence, says
 from reconciler.adapters.libvirt.guests.files import Files
 from reconciler.adapters.libvirt.guests.looking.domains import by_name
 from reconciler.resources.errors import AlreadyExists, ControllerUnavailable, NotFound
@@ -187,7 +188,7 @@ def _open(link: Link, name: str, console: Stream) -> None:
 
 def _refused(error: libvirt.libvirtError, name: str) -> AlreadyExists | NotFound | None:
     message = failures.text(error)
-    if "Active console session" in message:
+    if says(error, Sentence.CONSOLE_TAKEN):
         return AlreadyExists(
             f"somebody is connected to the console of {name}", cure="ask them to leave it, or read its log"
         )

@@ -314,6 +314,20 @@ def test_swtpm_is_missed_where_a_vm_has_a_tpm(well: Machine) -> None:
     assert found.message.endswith("will not start here: b")
 
 
+@pytest.mark.parametrize(
+    ("said", "levels"),
+    [
+        ("invalid argument: unknown virttype: vcl-doctor", [Level.OK]),
+        ("failed to connect to the hypervisor", []),
+        ("Ungültiges Argument: Unbekannter virttype: vcl-doctor", [Level.WARN]),
+        ("Ung\ufffdltiges Argument: Unbekannter virttype: vcl-doctor", [Level.FAIL]),
+    ],
+)
+def test_a_libvirt_that_speaks_another_language_is_found(well, said, levels) -> None:
+    machine = with_command(well, "virsh", Ran(code=1, text=f"error: {said}"))
+    assert [found.level for found in examine(machine, VCLD) if found.check == "libvirt-language"] == levels
+
+
 def test_the_libvirt_that_vcld_uses_is_the_one_that_counts(well: Machine) -> None:
     vcld = replace(VCLD, node={"status": {"virtualization": "kvm", "controllers": {"libvirt": "Ready"}}})
     assert bad(with_command(well, "virsh", Ran(code=1, text="error: no")), vcld) == []

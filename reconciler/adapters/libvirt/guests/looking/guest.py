@@ -13,6 +13,7 @@ import libvirt_qemu
 
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.link import Link
+from reconciler.adapters.libvirt.connection.sentences import Sentence, says
 from reconciler.adapters.libvirt.guests.looking.domains import by_name
 from reconciler.domainxml.parse import DomainXmlInvalid
 from reconciler.domainxml.read import VncFacts, describe_xml
@@ -141,11 +142,11 @@ def _ping(connection: libvirt.virConnect, boots: Boots, name: str, seconds: int)
         domain.agentSetResponseTimeout(seconds, 0)
         libvirt_qemu.qemuAgentCommand(domain, '{"execute":"guest-ping"}', seconds, 0)
     except libvirt.libvirtError as error:
-        # "due to an error": libvirtd itself could not connect to the agent's channel.
+        # Broken: libvirtd itself could not connect to the agent's channel.
         silent = error.get_error_code() == libvirt.VIR_ERR_AGENT_UNRESPONSIVE
-        if not silent or not failures.is_answer(error) or "due to an error" in failures.text(error):
+        if not silent or not failures.is_answer(error) or says(error, Sentence.AGENT_BROKEN):
             raise
-        answered, closed = False, "disappeared" in failures.text(error)
+        answered, closed = False, says(error, Sentence.AGENT_GONE)
     if domain.ID() != run or domain.state()[0] != libvirt.VIR_DOMAIN_RUNNING:
         raise ControllerUnavailable(f"{name} was paused or started anew while its agent was asked")
     # A reset closes the agent's channel, and libvirt may tell of that first.
