@@ -21,6 +21,8 @@ from reconciler.resources.domains import AgentPing, GuestInfo
 from reconciler.resources.errors import ControllerUnavailable, NotFound
 
 _AGENT_SECONDS = 2
+_SILENT = (libvirt.VIR_ERR_AGENT_UNRESPONSIVE, 112)
+"""The second is VIR_ERR_AGENT_COMMAND_TIMEOUT, of libvirt 11, for which older bindings have no name."""
 _SOURCES = (
     libvirt.VIR_DOMAIN_INTERFACE_ADDRESSES_SRC_AGENT,
     libvirt.VIR_DOMAIN_INTERFACE_ADDRESSES_SRC_LEASE,
@@ -143,7 +145,7 @@ def _ping(connection: libvirt.virConnect, boots: Boots, name: str, seconds: int)
         libvirt_qemu.qemuAgentCommand(domain, '{"execute":"guest-ping"}', seconds, 0)
     except libvirt.libvirtError as error:
         # Broken: libvirtd itself could not connect to the agent's channel.
-        silent = error.get_error_code() == libvirt.VIR_ERR_AGENT_UNRESPONSIVE
+        silent = error.get_error_code() in _SILENT
         if not silent or not failures.is_answer(error) or says(error, Sentence.AGENT_BROKEN):
             raise
         answered, closed = False, says(error, Sentence.AGENT_GONE)

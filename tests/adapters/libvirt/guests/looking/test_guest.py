@@ -279,3 +279,14 @@ async def test_a_guest_that_reboots_while_its_agent_is_asked_was_not_silent(
     await controller.lifecycle.reset("reboots", timeout=10)
     with pytest.raises(ControllerUnavailable, match="or its agent started anew"):
         await asked
+
+
+@pytest.mark.linux
+async def test_the_first_question_that_an_agent_leaves_open_counts(controller, domains, vm) -> None:
+    """libvirt tells of that one otherwise than of later ones, which it does not send."""
+    await boot(domains, with_words(vm("hangs"), "vcl.silent=8"))
+    await says(controller, "hangs", "tick 1")
+    while b"agent is silent" not in await controller.console.tail("hangs", 1 << 20, timeout=5):
+        await controller.guest.ping("hangs", timeout=2.0)
+        await asyncio.sleep(0.2)
+    assert not (await controller.guest.ping("hangs", timeout=2.0)).answered
