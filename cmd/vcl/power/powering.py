@@ -56,7 +56,7 @@ def shut_down_here(client: Client, deadline: float, *, reason: str, power_off: b
 def _without_daemon(deadline: float, *, reason: str, power_off: bool, config: str) -> int:
     import subprocess
 
-    command = [sys.executable, "-m", "vcld.main", "--config", config, "--shut-down", str(deadline)]
+    command = [sys.executable, "-P", "-m", "vcld.main", "--config", config, "--shut-down", str(deadline)]
     command += ["--reason", reason] if reason else []
     command += ["--power-off"] if power_off else []
     return subprocess.run(command, check=False).returncode

@@ -113,7 +113,7 @@ async def _work(module: str, job: object, hear: Callable[[Mapping[str, Any]], ob
             said.update(json.loads(line))
             hear(said)
 
-    command = [sys.executable, "-m", f"reconciler.adapters.backups.{module}"]
+    command = [sys.executable, "-P", "-m", f"reconciler.adapters.backups.{module}"]
     done = await run(command, timeout=None, on_output=read, input=json.dumps(encode(job)).encode())
     if "error" in said:
         raise getattr(errors, said["kind"], BackupError)(said["error"], cure=said["cure"])

@@ -68,6 +68,14 @@ class TestProcessRunner(BackupRunnerContract):
             await runner.back_up(replace(self.job(1), taken="never"), quietly)
         assert "Traceback" in caplog.text
 
+    async def test_its_process_runs_nothing_of_the_current_directory(
+        self, runner, tmp_path, monkeypatch
+    ) -> None:
+        (tmp_path / "signal.py").write_text("raise SystemExit('a stranger')")
+        monkeypatch.chdir(tmp_path)
+        made = await runner.back_up(self.job(1), quietly)
+        assert [each.id for each in await self.listed(runner)] == [made.id]
+
     @pytest.mark.parametrize("left", [b"", bytes(4096)], ids=["empty", "zeros"])
     async def test_a_damaged_list_keeps_no_backup_from_being_made(
         self, runner: ProcessRunner, left: bytes

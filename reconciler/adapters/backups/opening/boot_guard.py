@@ -30,7 +30,7 @@ def end_all(scratch: Path) -> None:
 @contextlib.contextmanager
 def guarded(scratch: Path) -> Iterator[None]:
     """While entered, another process waits to end them; in the end it does, and removes `scratch`."""
-    command = [sys.executable, "-m", "reconciler.adapters.backups.opening.boot_guard", str(scratch)]
+    command = [sys.executable, "-P", "-m", "reconciler.adapters.backups.opening.boot_guard", str(scratch)]
     guard = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)
     try:
         yield

@@ -29,7 +29,8 @@ def test_the_guest_ends_with_a_test_that_is_killed_and_no_other_does(tmp_path: P
     scratch.mkdir()
     guest, other = process(f"qemu {scratch}/0.qcow2"), process(f"qemu {tmp_path}/0.qcow2")
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen([sys.executable, "-c", HOLDER], **pipes) as holder:
+    (tmp_path / "signal.py").write_text("raise SystemExit('what lies in the current directory was run')")
+    with subprocess.Popen([sys.executable, "-P", "-c", HOLDER], cwd=tmp_path, **pipes) as holder:
         assert holder.stdin is not None
         assert holder.stdout is not None
         holder.stdin.write(f"{scratch}\n".encode())

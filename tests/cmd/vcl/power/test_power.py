@@ -167,9 +167,16 @@ def without_vcld(tmp_path: Path, *flags: str, **more: Any) -> subprocess.Complet
     config = {"node": "r1", "stateDir": f"{tmp_path}/state", "runDir": f"{tmp_path}/run", **more}
     (tmp_path / "vcld.yaml").write_text(yaml.safe_dump({**config, "controllers": {"dummy": {}}}))
     (tmp_path / "state").mkdir()
-    command = [sys.executable, "-m", "vcl.main", "--socket", f"{tmp_path}/run/vcld.sock", "node", "shutdown"]
+    (tmp_path / "signal.py").write_text("raise SystemExit('what lies in the current directory was run')")
+    command = [
+        Path(sys.executable).with_name("vcl"),
+        "--socket",
+        f"{tmp_path}/run/vcld.sock",
+        "node",
+        "shutdown",
+    ]
     command += ["--local", "--yes", "--deadline=5", "--config", f"{tmp_path}/vcld.yaml", *flags]
-    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
 
 
 @pytest.mark.slow
