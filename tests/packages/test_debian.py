@@ -30,6 +30,10 @@ BOOT = """
 set -eu
 lower=$1 place=$2
 . "$3/tests/contrib/machine.sh"
+if [ "$4" != /usr ]; then # Python may be on a file system of its own, which the layer does not show
+  mkdir -p "$root$4" "$place/python" "$place/python-work"
+  mount -t overlay python -o "lowerdir=$4,upperdir=$place/python,workdir=$place/python-work" "$root$4"
+fi
 rm -rf "$root/etc/vcl" "$root/var/lib/vcl" "$root/usr/sbin/policy-rc.d"
 exec chroot "$root" /lib/systemd/systemd --system --unit=basic.target --log-target=null --show-status=0
 """
@@ -119,8 +123,6 @@ def system(packages: Path, tmp_path: Path) -> Iterator[Path]:
     try:
         for command in (debootstrap, ["sh", "-euc", DEPENDENCIES, "sh", made, deb]):
             subprocess.run(["unshare", *OWN, *command], check=True, timeout=1200)
-        if (prefix := PYTHON.parents[1]) != Path("/usr"):
-            shutil.copytree(prefix, made / prefix.relative_to("/"), symlinks=True, dirs_exist_ok=True)
         yield made
     finally:
         shutil.rmtree(made)
@@ -134,7 +136,8 @@ def host(system: Path, packages: Path, tmp_path: Path) -> Iterator[Host]:
     (deb,) = packages.glob("*.deb")
     subprocess.run(["sh", "-euc", NEWER, "sh", deb], cwd=tmp_path, check=True, timeout=300)
     own = (*OWN, "--uts", "--ipc", "--net", "--cgroup")
-    with subprocess.Popen(["unshare", *own, "sh", "-c", BOOT, "boot", system, place, ROOT]) as unshare:
+    boot = ("sh", "-c", BOOT, "boot", system, place, ROOT, PYTHON.parents[1])
+    with subprocess.Popen(["unshare", *own, *boot]) as unshare:
         try:
             children = Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children")
             while not (pid := children.read_text().strip()):
