@@ -286,7 +286,8 @@ async def test_the_first_question_that_an_agent_leaves_open_counts(controller, d
     """libvirt tells of that one otherwise than of later ones, which it does not send."""
     await boot(domains, with_words(vm("hangs"), "vcl.silent=8"))
     await says(controller, "hangs", "tick 1")
-    while b"agent is silent" not in await controller.console.tail("hangs", 1 << 20, timeout=5):
-        await controller.guest.ping("hangs", timeout=2.0)
-        await asyncio.sleep(0.2)
+    async with asyncio.timeout(120):
+        while b"agent is silent" not in await controller.console.tail("hangs", 1 << 20, timeout=5):
+            await controller.guest.ping("hangs", timeout=2.0)
+            await asyncio.sleep(0.2)
     assert not (await controller.guest.ping("hangs", timeout=2.0)).answered
