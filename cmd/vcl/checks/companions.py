@@ -41,7 +41,7 @@ def libvirt_language(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     if "invalid argument" in told.text:
         yield Finding(check="libvirt-language", level=Level.OK, message="libvirt answers in English")
         return
-    daemon = "virtqemud" if machine.exists(f"{SOCKETS}/virtqemud-sock") else "libvirtd"
+    daemon = _qemu_daemon(machine)
     unreadable = "\ufffd" in told.text
     harm = "not in UTF-8: no VM will start" if unreadable else "failed starts are told without their cure"
     how = (
@@ -87,7 +87,7 @@ def libvirt_workers(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
     """libvirt can pause all guests at once. On a host that is cut off from its storage each pause takes one
     of its threads until that is back. Only those count that it has beforehand: all, where vcld can have them
     started by virt-admin."""
-    daemon = "virtqemud" if machine.exists(f"{SOCKETS}/virtqemud-sock") else "libvirtd"
+    daemon = _qemu_daemon(machine)
     path = f"/etc/libvirt/{daemon}.conf"
     settings = machine.text(path)
     if len(vcld.nodes) < 2 or settings is None:
@@ -145,6 +145,10 @@ def tpm_emulator(machine: Machine, vcld: Daemon) -> Iterator[Finding]:
         message=f"swtpm is not installed; VMs with tpm: true will not start here: {', '.join(asking)}",
         cure="install swtpm and swtpm-tools (Debian, Fedora), swtpm (Arch), app-crypt/swtpm (Gentoo)",
     )
+
+
+def _qemu_daemon(machine: Machine) -> str:
+    return "virtqemud" if machine.exists(f"{SOCKETS}/virtqemud-sock") else "libvirtd"
 
 
 def _uses_ceph(vcld: Daemon) -> bool:
