@@ -9,6 +9,7 @@ import signal
 import struct
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -517,9 +518,14 @@ class TestThePoolItself:
         assert list(pool.glob(".*.tmp")) == []
         backend.close()
 
-    async def test_a_directory_that_hangs_is_unavailable(self, backend: DirectoryBackend) -> None:
+    async def test_a_directory_that_hangs_is_unavailable(
+        self, backend: DirectoryBackend, monkeypatch
+    ) -> None:
+        back = threading.Event()
+        monkeypatch.setattr(type(backend._directory), "inspect", lambda *_: back.wait(SECONDS))
         with pytest.raises(PoolUnavailable, match="did not answer within 0 s"):
             await backend.inspect("a", timeout=0.0)
+        back.set()
 
 
 class TestHolders:
