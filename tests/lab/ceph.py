@@ -176,7 +176,8 @@ class PrivateCeph:
         address: str = "127.0.0.1",
     ) -> None:
         """A new cluster, or the daemons that are missing in one that was started before; returns when its
-        pools can be written to. `heartbeat_grace`: seconds until a silent OSD is marked down."""
+        pools can be written to and its manager, if it has one, answers. `heartbeat_grace`: seconds until a
+        silent OSD is marked down."""
         fresh = not self.conf.exists()
         if fresh:
             self._prepare(heartbeat_grace, address)
@@ -185,17 +186,20 @@ class PrivateCeph:
             if self._daemon(path.stem) is None:
                 path.unlink()  # or an earlier end passes for a failure of this start
         self._spawn("mon.a", "ceph-mon")
-        self._until("the monitor answers", deadline, self._monitor_answers)
+        self._until("the monitor answers", deadline, lambda: self._answers("fsid"))
         if fresh:
             self._introduce(mgr)
         for osd in OSDS:
             self.start_osd(osd)
-        if (self.dir / "mgr.x").exists():
+        managed = (self.dir / "mgr.x").exists()
+        if managed:
             self._spawn("mgr.x", "ceph-mgr")
         self._until("the OSDs are up", deadline, lambda: self.up_osds() == OSDS)
         if fresh:
             self._make_pools()
         self._until("the pools can be written to", deadline, self._writable)
+        if managed:  # asked itself: the monitor takes one that has just died for active
+            self._until("the manager answers", deadline + timeout, lambda: self._answers("pg", "stat"))
 
     def stop(self) -> None:
         """End every daemon; SIGKILL, for nothing in memory is worth keeping."""
@@ -346,9 +350,9 @@ class PrivateCeph:
         daemon = Daemon(name=name, pid=int(pid), started=started)
         return daemon if daemon.alive() else None
 
-    def _monitor_answers(self) -> bool:
+    def _answers(self, *words: str) -> bool:
         with contextlib.suppress(CephFailed, subprocess.TimeoutExpired):
-            return bool(self.command("fsid", timeout=5.0))
+            return bool(self.command(*words, timeout=5.0))
         return False
 
     def _writable(self) -> bool:
@@ -365,7 +369,7 @@ class PrivateCeph:
     def _until(self, what: str, deadline: float, holds: object) -> None:
         assert callable(holds)
         while not holds():
-            for name in ("mon.a", *(f"osd.{osd}" for osd in OSDS)):
+            for name in ("mon.a", "mgr.x", *(f"osd.{osd}" for osd in OSDS)):
                 if (self.dir / f"{name}.pid").exists() and self._daemon(name) is None:
                     raise CephFailed(f"{name} ended: {self._last_words(name)}")
             if time.monotonic() > deadline:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 from pathlib import Path
@@ -51,9 +52,22 @@ def test_two_clusters_live_side_by_side_and_one_goes_without_a_trace(
 def test_an_ended_osd_is_started_again_though_the_monitor_answers_late(private_ceph, monkeypatch):
     with ceph.private_ceph() as other:
         other.end(0)
-        monkeypatch.setattr(other, "_monitor_answers", iter([False, True]).__next__)
+        answers = iter([False, True])
+        monkeypatch.setattr(other, "_answers", lambda *words: next(answers))
         other.start()
         assert other.up_osds() == (0, 1, 2)
+
+
+@pytest.mark.slow
+def test_a_start_waits_for_the_manager_also_for_one_that_was_killed():
+    with ceph.private_ceph(mgr=True) as other:
+        assert "mgr: x(active, since" in other.command("status")
+        killed = json.loads(other.command("mgr", "dump", "--format", "json"))["active_gid"]
+        other.kill("mgr.x")
+        other.start()
+        manager = json.loads(other.command("mgr", "dump", "--format", "json"))
+        assert manager["available"]
+        assert manager["active_gid"] != killed
 
 
 def test_an_end_that_does_not_come_is_said(private_ceph, monkeypatch):

@@ -155,4 +155,4 @@ class Storage:
         self._ceph(verb, *(word for name in chosen for word in ("--daemon", name)))
 
     def _ceph(self, verb: str, *words: str) -> None:
-        self.host.run(sys.executable, str(SCRIPT), verb, "--dir", str(self.dir), *words, timeout=120.0)
+        self.host.run(sys.executable, str(SCRIPT), verb, "--dir", str(self.dir), *words, timeout=180.0)
