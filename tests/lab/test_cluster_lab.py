@@ -64,6 +64,7 @@ HEAR = """
 import socket
 with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one:
     one.bind(("", 7002))
+    print("listening")
     while True:
         print(one.recv(99).decode())
 """
@@ -104,6 +105,10 @@ def round_trip(lab: Any, name: str, peer: str) -> float:
 
 def ask(lab: Any, name: str, peer: str) -> str:
     return str(run(lab, name, sys.executable, "-c", ASK, peer).stdout.strip())
+
+
+def heard(lab: Any, name: str) -> str:
+    return str(lab.host(name).log("hear").read_text())
 
 
 def run(lab: Any, name: str, *command: str) -> Any:
@@ -267,11 +272,12 @@ def test_a_cut_link_is_silent_to_those_it_names(lab: Any) -> None:
 def test_a_cut_can_be_of_one_way_or_of_one_service(lab: Any) -> None:
     for name in ("r1", "r2"):
         lab.host(name).spawn("hear", sys.executable, "-u", "-c", HEAR)
+        cluster.until(lambda name=name: "listening" in heard(lab, name), 10, f"{name} listens")
     lab.fault.cut("r1", "r2", way=cluster.Way.OUT)
     for name, peer in (("r1", "r2"), ("r2", "r1")):
         run(lab, name, sys.executable, "-c", TELL, peer)
-    cluster.until(lambda: "from r2" in lab.host("r1").log("hear").read_text(), 10, "r1 hears r2")
-    assert "from r1" not in lab.host("r2").log("hear").read_text()
+    cluster.until(lambda: "from r2" in heard(lab, "r1"), 10, "r1 hears r2")
+    assert "from r1" not in heard(lab, "r2")
     lab.fault.mend("r1")
     lab.fault.cut("r1", "r2", port=7001)
     assert ask(lab, "r1", "r2") == ask(lab, "r2", "r1") == "silent"

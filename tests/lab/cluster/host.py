@@ -32,7 +32,7 @@ OWN_DIRECTORIES = (
     "var/log/vcl",
     "var/cache/libvirt",
 )
-_SCRIPT = 'setsid "$@" </dev/null >>{log} 2>&1 & echo $! > /run/lab/{name}.pid'
+_SCRIPT = '{{ setsid "$@" & }} </dev/null >>{log} 2>&1; echo $! > /run/lab/{name}.pid'
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
