@@ -17,6 +17,7 @@ from typing import Annotated
 import typer
 
 from reconciler.adapters.commandline import command_of
+from reconciler.adapters.host.streams import open_closed_streams
 from reconciler.adapters.logs.handler import ClusterLogHandler
 from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.resources.errors import VclError
@@ -101,6 +102,7 @@ def main() -> None:
     # default from 3.15 on, only at its start; the workers of backups inherit it.
     if sys.getfilesystemencoding() != "utf-8" and os.environ.get("PYTHONUTF8") != "1":
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "PYTHONUTF8": "1"})
+    open_closed_streams()
     # QEMU's user has to enter our directories, and nobody else may write there. Who reads, the host decides.
     os.umask(os.umask(0o077) & 0o066 | 0o022)
     # Ceph's and libvirt's libraries can crash the process or hang in it: its log then says where.

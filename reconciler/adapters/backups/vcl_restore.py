@@ -567,6 +567,9 @@ def _run(arguments: argparse.Namespace) -> None:
 
 def main() -> int:
     """The command; its exit status."""
+    for name in ("stdin", "stdout", "stderr"):
+        if getattr(sys, name) is None:  # the caller has closed it, and the image is not to get its number
+            setattr(sys, name, open(os.devnull, "r+", encoding="utf-8"))  # noqa: SIM115 # it stays
     parser = argparse.ArgumentParser(
         prog="vcl-restore", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

@@ -79,6 +79,12 @@ def test_a_list_that_cannot_be_read_hides_no_other(place: Path) -> None:
     assert second.endswith("data (40 MiB)")
 
 
+def test_it_restores_for_a_script_that_has_closed_its_outputs(place, image, tmp_path) -> None:
+    words = [place / "vcl-restore", place, "web1", tmp_path / "out", "--disk", "data"]
+    subprocess.run(["sh", "-c", 'exec /usr/bin/python3 -I -S "$@" >&- 2>&-', "sh", *words], check=True)
+    assert (tmp_path / "out").read_bytes() == image.read_bytes()
+
+
 def test_it_restores_the_newest_one_of_a_vm_and_keeps_it_sparse(
     place: Path, image: Path, tmp_path: Path
 ) -> None:

@@ -89,6 +89,19 @@ def test_a_reader_that_leaves_ends_it_quietly(api: Any) -> None:
     assert (done.stdout, done.stderr) == ("", "141\n")
 
 
+@pytest.mark.parametrize("closed", [">&-", "<&- >&- 2>&-"])
+def test_a_stream_that_a_script_has_closed_is_as_good_as_dev_null(api, tmp_path, closed) -> None:
+    (tmp_path / "web.yaml").write_text("# anything\n")
+    done = subprocess.run(
+        ["sh", "-c", f'exec "$0" -m vcl.main apply -f "$1" {closed}', sys.executable, tmp_path / "web.yaml"],
+        capture_output=True,
+        timeout=30,
+        env={**os.environ, "VCL_SOCKET": api.socket},
+        check=False,
+    )
+    assert (done.returncode, done.stderr, len(api.requests("POST"))) == (0, b"", 1)
+
+
 def test_a_full_disk_is_an_error(command: Any, api: Any) -> None:
     with open("/dev/full", "wb") as full:
         done = subprocess.run(

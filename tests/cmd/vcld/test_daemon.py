@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 import signal
@@ -396,6 +397,14 @@ def test_libraries_are_not_taken_apart_under_their_threads_at_the_end(node) -> N
     fragile = "import ctypes; c = ctypes.CDLL(None); c.__cxa_atexit(c.abort, None, None)"
     node.program = [sys.executable, "-c", f"{fragile}; from vcld.main import main; main()"]
     node.start()
+    assert node.end() == 0
+
+
+def test_closed_streams_hinder_nothing_and_no_file_of_the_daemon_takes_their_place(node) -> None:
+    """What libvirt and Ceph write to them would be in that file."""
+    node.program = ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *node.program]
+    node.start()
+    assert [os.readlink(f"/proc/{node.process.pid}/fd/{number}") for number in range(3)] == [os.devnull] * 3
     assert node.end() == 0
 
 
