@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import quote
 
 from vcl.api.session import UsageError, complain
 from vcl.backups.targets import data_disks, guarded, id_of
@@ -60,7 +61,7 @@ def serve_disk(found: Backup, place: MountedTarget, path: Path, disk: str) -> No
     def enter(backed: BackedDisk) -> Iterator[str]:
         with serving(backed, path, complain):
             try:
-                yield f"nbd+unix:///?socket={path}"
+                yield f"nbd+unix:///?socket={quote(os.fsencode(path))}"
             finally:
                 path.unlink()
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 
 from reconciler.resources.errors import BackupError
 
 _COMMAND_SECONDS = 120.0
+_SBIN = ("/usr/sbin", "/sbin")
+"""Root's PATH lacks them after a plain `su`, and under cron."""
 
 
 def output_of(*command: str) -> str:
@@ -19,6 +22,7 @@ def output_of(*command: str) -> str:
             check=False,
             timeout=_COMMAND_SECONDS,
             stdin=subprocess.DEVNULL,
+            env={**os.environ, "PATH": os.pathsep.join([*os.get_exec_path(), *_SBIN])},
         )
     except FileNotFoundError as error:
         raise BackupError(f"there is no command '{command[0]}' here", cure="install it") from error

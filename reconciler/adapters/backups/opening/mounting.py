@@ -85,8 +85,10 @@ def _partitions(file: Path) -> list[tuple[str, int, int]]:
     """Name, offset and length of each; none on a disk that is one file system."""
     try:
         table = output_of("partx", "--noheadings", "--output", "NR,START,SECTORS", "--show", str(file))
-    except BackupError:  # so it says that there is no table; whether it is a file system, `mount` tells
-        return []
+    except BackupError as error:
+        if error.__cause__:  # it did not run, or did not end
+            raise
+        return []  # so it says that there is no table; whether it is a file system, `mount` tells
     rows = (line.split() for line in table.splitlines())
     return [(f"p{number}", int(start) * _SECTOR, int(length) * _SECTOR) for number, start, length in rows]
 

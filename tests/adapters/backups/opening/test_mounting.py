@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import signal
 import subprocess
 import time
@@ -14,7 +15,7 @@ import pytest
 
 from reconciler.adapters.backups.making.engine import back_up
 from reconciler.adapters.backups.making.raw_file import RawFileSource
-from reconciler.adapters.backups.opening import mounting
+from reconciler.adapters.backups.opening import commands, mounting
 from reconciler.adapters.backups.opening.commands import output_of
 from reconciler.adapters.backups.opening.mounting import mounted
 from reconciler.adapters.backups.opening.serving import BackedDisk
@@ -84,6 +85,13 @@ def test_a_disk_that_is_one_file_system_stands_in_the_directory_itself(tmp_path:
     assert list(place.iterdir()) == []
 
 
+def test_root_needs_no_sbin_in_its_path_as_after_su_or_under_cron(tmp_path, place, monkeypatch) -> None:
+    file_system(tmp_path, "127.0.0.1")
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    with mounted(backed_up(tmp_path / "image"), place, pytest.fail):
+        assert (place / "hosts").read_text(encoding="utf-8") == "127.0.0.1"
+
+
 def test_each_partition_has_a_directory_and_one_without_files_is_named(tmp_path: Path, place: Path) -> None:
     one, two = file_system(tmp_path / "one", "boot"), file_system(tmp_path / "two", "root")
     table, entries = bytearray(MIB), ((1, one), (9, bytes(MIB)), (10, two))
@@ -150,6 +158,16 @@ def test_nothing_is_left_of_a_qemu_that(number, tmp_path, place, monkeypatch) ->
         os.kill(qemu, number)
     assert not Path(scratch).exists()
     assert not Path(f"/proc/{qemu}").exists()
+
+
+def test_a_missing_partx_is_not_taken_for_a_disk_without_partitions(tmp_path, monkeypatch) -> None:
+    file_system(tmp_path, "127.0.0.1")
+    for program in ("qemu-img", "qemu-storage-daemon", "umount"):
+        (tmp_path / program).symlink_to(shutil.which(program))
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(commands, "_SBIN", ())  # where some distributions have it
+    with pytest.raises(BackupError, match="'partx'"), mounted(backed_up(tmp_path / "image"), tmp_path, print):
+        pytest.fail("it is not there")
 
 
 def test_a_disk_without_any_says_so(tmp_path: Path, place: Path) -> None:

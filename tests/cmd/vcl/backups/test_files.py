@@ -86,6 +86,16 @@ def test_a_disk_is_served_without_a_daemon_until_a_signal(kept: Path, tmp_path: 
     assert not socket.exists()
 
 
+def test_the_address_that_it_prints_leads_to_a_socket_of_any_name(kept: Path, tmp_path: Path) -> None:
+    with subprocess.Popen(serve(kept, tmp_path / "a&b #1%41"), stdout=subprocess.PIPE, text=True) as served:
+        try:
+            assert served.stdout
+            url = served.stdout.readline().partition(" is in ")[2].partition("; Ctrl-C")[0]
+            subprocess.run(["qemu-img", "info", url], check=True, timeout=60)
+        finally:
+            served.terminate()
+
+
 def test_a_signal_that_another_thread_takes_ends_it_too(kept: Path, tmp_path: Path) -> None:
     """So does one that comes just before the main thread falls asleep."""
     with subprocess.Popen(serve(kept, tmp_path / "web.nbd"), stdout=subprocess.PIPE) as served:
