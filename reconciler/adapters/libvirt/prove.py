@@ -74,15 +74,8 @@ def attempt(emulator: str, accelerator: str, *, deadline: float = DEADLINE) -> P
         disk.write_bytes(boot_sector())
         os.truncate(disk, _DISK_BYTES)
         command = [emulator, "-accel", accelerator, "-machine", "q35", "-m", "32", "-no-user-config"]
-        command += [
-            "-nodefaults",
-            "-display",
-            "none",
-            "-serial",
-            "stdio",
-            "-drive",
-            f"file={disk},format=raw",
-        ]
+        command += ["-nodefaults", "-display", "none", "-serial", "stdio"]
+        command += ["-drive", f"file={str(disk).replace(',', ',,')},format=raw"]
         try:
             qemu = subprocess.Popen(
                 bound(command), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE
@@ -111,8 +104,10 @@ def _watch(qemu: subprocess.Popen[bytes], accelerator: str, deadline: float) -> 
     assert qemu.stderr is not None
     said = b""
     end = time.monotonic() + deadline
+    waiting = select.poll()  # not `select`, which takes only the first 1024 files of a process
+    waiting.register(qemu.stdout, select.POLLIN)
     while (left := end - time.monotonic()) > 0:
-        if not select.select([qemu.stdout], [], [], left)[0]:
+        if not waiting.poll(left * 1000):
             break
         data = os.read(qemu.stdout.fileno(), 4096)
         if not data:

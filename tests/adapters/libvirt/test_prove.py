@@ -35,6 +35,24 @@ def test_the_test_guest_runs_where_guests_run() -> None:
     )
 
 
+def test_a_comma_in_the_directory_for_temporary_files_is_no_option_of_qemu(tmp_path, monkeypatch) -> None:
+    (tmp_path / "a,b").mkdir()
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "a,b"))
+    assert prove.attempt(QEMU, "tcg", deadline=60.0).why == "a test guest ran with tcg"
+
+
+def test_a_daemon_with_more_files_than_select_takes_gets_its_proof(tmp_path: Path) -> None:
+    qemu = script(tmp_path / "qemu", "echo vcl-proof")
+    words = f"""if True:
+        import os, resource
+        from reconciler.adapters.libvirt import prove
+        resource.setrlimit(resource.RLIMIT_NOFILE, (2048, 2048))
+        for _ in range(1024):
+            os.dup(2)
+        print(prove.attempt({qemu!r}, "kvm", deadline=60.0).works)"""
+    assert subprocess.check_output([sys.executable, "-c", words], timeout=120) == b"True\n"
+
+
 def test_a_guest_that_hangs_proves_the_contrary_and_is_gone(tmp_path: Path) -> None:
     pid = tmp_path / "pid"
     qemu = script(tmp_path / "qemu", f"echo $$ > {pid}; exec sleep 60")
