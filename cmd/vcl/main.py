@@ -15,7 +15,7 @@ os.environ["TYPER_USE_RICH"] = "0"  # rich costs 100 ms and more, and paints wha
 import typer
 
 from reconciler.adapters.commandline import command_of
-from reconciler.adapters.host.streams import open_closed_streams
+from reconciler.adapters.streams import open_closed_streams
 from reconciler.resources.errors import VclError
 from vcl.api.session import DEFAULT_SOCKET, Session, UsageError, complain
 from vcl.printing.last_line import erase

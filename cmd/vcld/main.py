@@ -17,8 +17,8 @@ from typing import Annotated
 import typer
 
 from reconciler.adapters.commandline import command_of
-from reconciler.adapters.host.streams import open_closed_streams
 from reconciler.adapters.logs.handler import ClusterLogHandler
+from reconciler.adapters.streams import open_closed_streams
 from reconciler.loops.power.requests import ShutdownRequest
 from reconciler.resources.errors import VclError
 from vcld.config import Config
