@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING
-from urllib.parse import quote
 
 from vcl.api.session import UsageError, complain
 from vcl.backups.targets import data_disks, guarded, id_of
@@ -53,7 +52,7 @@ def show_files(found: Backup, place: MountedTarget, path: Path, disk: str) -> No
 
 def serve_disk(found: Backup, place: MountedTarget, path: Path, disk: str) -> None:
     """Answer NBD's questions at the socket, until Ctrl-C or another signal that ends programs."""
-    from reconciler.adapters.backups.opening.serving import serving
+    from reconciler.adapters.backups.opening.serving import serving, uri_of
 
     os.umask(0o077)  # who reaches the socket reads the disk
 
@@ -61,7 +60,7 @@ def serve_disk(found: Backup, place: MountedTarget, path: Path, disk: str) -> No
     def enter(backed: BackedDisk) -> Iterator[str]:
         with serving(backed, path, complain):
             try:
-                yield f"nbd+unix:///?socket={quote(os.fsencode(path))}"
+                yield uri_of(path)
             finally:
                 path.unlink()
 

@@ -13,6 +13,7 @@ import threading
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from pathlib import Path
+from urllib.parse import quote
 
 from reconciler.adapters.backups.opening.commands import output_of
 from reconciler.adapters.backups.vcl_restore import (
@@ -158,12 +159,17 @@ def serving(disk: BackedDisk, socket: Path, complain: Callable[[str], object]) -
             thread.join()
 
 
+def uri_of(socket: Path) -> str:
+    """What QEMU and other clients of NBD call the disk that is served there."""
+    return f"nbd+unix:///?socket={quote(bytes(socket))}"
+
+
 @contextlib.contextmanager
 def writable(disk: BackedDisk, path: Path, complain: Callable[[str], object]) -> Iterator[None]:
     """While entered, `path` is a qcow2 image of the disk, which keeps what is written to it. Raises
     BackupError."""
     socket = path.with_suffix(".nbd")
     with serving(disk, socket, complain):
-        backing = ("-F", "raw", "-b", f"nbd+unix:///?socket={socket}")
+        backing = ("-F", "raw", "-b", uri_of(socket))
         output_of("qemu-img", "create", "-q", "-f", "qcow2", *backing, str(path))
         yield
