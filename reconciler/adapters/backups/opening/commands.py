@@ -12,6 +12,10 @@ _SBIN = ("/usr/sbin", "/sbin")
 """Root's PATH lacks them after a plain `su`, and under cron."""
 
 
+class CommandFailed(BackupError):
+    """It ran to its end, with a status other than 0."""
+
+
 def output_of(*command: str) -> str:
     """What it prints. Raises BackupError."""
     try:
@@ -30,5 +34,5 @@ def output_of(*command: str) -> str:
         raise BackupError(f"{command[0]} did not end within {_COMMAND_SECONDS:g} s") from error
     if done.returncode:
         said = done.stderr.strip().partition("\n")[0]
-        raise BackupError(said or f"{command[0]} ended with status {done.returncode}")
+        raise CommandFailed(said or f"{command[0]} ended with status {done.returncode}")
     return done.stdout

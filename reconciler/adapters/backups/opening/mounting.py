@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from reconciler.adapters.backups.opening.commands import output_of
+from reconciler.adapters.backups.opening.commands import CommandFailed, output_of
 from reconciler.adapters.backups.opening.serving import BackedDisk, writable
 from reconciler.adapters.host.subprocesses import LAST_WORDS_SECONDS
 from reconciler.resources.errors import BackupError
@@ -85,10 +85,8 @@ def _partitions(file: Path) -> list[tuple[str, int, int]]:
     """Name, offset and length of each; none on a disk that is one file system."""
     try:
         table = output_of("partx", "--noheadings", "--output", "NR,START,SECTORS", "--show", str(file))
-    except BackupError as error:
-        if error.__cause__:  # it did not run, or did not end
-            raise
-        return []  # so it says that there is no table; whether it is a file system, `mount` tells
+    except CommandFailed:  # so it says that there is no table; whether it is a file system, `mount` tells
+        return []
     rows = (line.split() for line in table.splitlines())
     return [(f"p{number}", int(start) * _SECTOR, int(length) * _SECTOR) for number, start, length in rows]
 
