@@ -1,4 +1,4 @@
-"""The one door for other programs: every call has a deadline, and nothing that we started outlives it.
+"""The one door for other programs: every call has a deadline, and no program outlives its call.
 
 Invariant: when `run` returns, the program has ended; when it raises, the program and its children were sent
 SIGKILL. They are a process group of their own, ended by number. When this daemon is killed, the program is
@@ -42,26 +42,35 @@ async def run(
     timeout: float | None,
     on_output: Callable[[bytes], None] | None = None,
     input: bytes | None = None,
+    may_detach: bool = False,
 ) -> Finished:
     """Run a program to its end, for `timeout` seconds at most (None: until this task is cancelled).
 
     `input` is what it reads, nothing by default; `on_output` sees each piece of standard output. Raises
     TimeoutError, or OSError when the program cannot be started.
+
+    A child that holds the outputs is waited for too, since it could die of writing to them once they are
+    closed. With `may_detach` it is left alone when the time is up, if the program itself has ended.
     """
+    output, errors = bytearray(), bytearray()
     process = await _start(command, fed=input is not None)
     try:
         if process.stdin is not None and input is not None:
             process.stdin.write(input)
             process.stdin.close()
         async with asyncio.timeout(timeout):
-            output, errors, status = await asyncio.gather(
-                _drain(process.stdout, on_output), _drain(process.stderr, None), process.wait()
+            *_, status = await asyncio.gather(
+                _drain(process.stdout, output, on_output), _drain(process.stderr, errors), process.wait()
             )
-    except BaseException:
-        await _kill(process)
-        raise
+    except BaseException as error:
+        if not (may_detach and isinstance(error, TimeoutError)) or process.returncode is None:
+            await _kill(process)
+            raise
+        status = process.returncode
     await _close(process)
-    return Finished(status=status, output=output, errors=errors)
+    return Finished(
+        status=status, output=output.decode(errors="replace"), errors=errors.decode(errors="replace")
+    )
 
 
 async def _start(command: Sequence[str], *, fed: bool) -> Process:
@@ -100,13 +109,13 @@ def _setpriv() -> str | None:
     return shutil.which("setpriv")
 
 
-async def _drain(stream: asyncio.StreamReader | None, on_output: Callable[[bytes], None] | None) -> str:
-    kept = bytearray()
+async def _drain(
+    stream: asyncio.StreamReader | None, kept: bytearray, on_output: Callable[[bytes], None] | None = None
+) -> None:
     while stream is not None and (piece := await stream.read(65536)):
         if on_output is not None:
             on_output(piece)
         kept += piece[: KEPT - len(kept)]
-    return kept.decode("utf-8", "replace")
 
 
 async def _kill(process: Process) -> None:

@@ -122,7 +122,7 @@ def _place(url: str) -> str:
 async def _call(command: tuple[str, ...], notice: Notice) -> None:
     text = f"{notice.subject}\n\n{notice.text}"
     try:
-        done = await run(command, timeout=WITHIN, input=text.encode())
+        done = await run(command, timeout=WITHIN, input=text.encode(), may_detach=True)
     except (OSError, ValueError, TimeoutError) as error:
         raise NotDelivered(f"{command[0]}: {str(error) or 'it did not end in time'}") from error
     if done.status:

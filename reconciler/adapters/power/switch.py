@@ -23,7 +23,7 @@ class CommandSwitch:
         told = shlex.join(self._command)
         cure = "set `power.offCommand` in vcld.yaml to what switches this host off"
         try:
-            done = await run(self._command, timeout=WITHIN)
+            done = await run(self._command, timeout=WITHIN, may_detach=True)
         except (OSError, TimeoutError) as error:
             raise VclError(f"`{told}`: {str(error) or 'no end in time'}", cure=cure) from error
         if done.status:

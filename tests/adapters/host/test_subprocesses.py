@@ -45,12 +45,21 @@ async def test_a_program_that_has_ended_is_not_waited_for_since_another_holds_it
     assert _pipes() <= before
 
 
-async def test_a_deadline_ends_the_program_and_its_children(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("then", "may_detach"), [("wait", False), ("wait", True), ("exit", False)])
+async def test_a_deadline_ends_the_program_and_its_children(tmp_path: Path, then, may_detach) -> None:
     pids = tmp_path / "pids"
-    script = f"sleep 600 & echo $! $$ > {pids}; wait"
+    script = f"sleep 600 & echo $! $$ > {pids}; {then}"
     with pytest.raises(TimeoutError):
-        await run(["/bin/sh", "-c", script], timeout=2.0)
+        await run(["/bin/sh", "-c", script], timeout=2.0, may_detach=may_detach)
     await all_end(pids.read_text().split())
+
+
+async def test_a_program_that_may_detach_is_taken_at_its_word_while_its_child_holds_the_outputs() -> None:
+    before, script = _pipes(), "sleep 600 & echo $!; echo err >&2; exit 3"
+    done = await run(["/bin/sh", "-c", script], timeout=2.0, may_detach=True)
+    os.kill(int(done.output), signal.SIGKILL)
+    assert (done.status, done.errors) == (3, "err\n")
+    assert _pipes() <= before
 
 
 async def test_a_call_that_failed_leaves_no_pipe_open_even_if_another_process_holds_it() -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import codecs
 import json
+import os
+import signal
 import socket
 import ssl
 from base64 import b64decode
@@ -20,6 +22,7 @@ from reconciler.adapters.notifications import Couriers, couriers
 from reconciler.planning.telling.notices import Notice
 from reconciler.resources.errors import NotDelivered
 from reconciler.resources.notifications import Login, Mail, Recipient
+from tests.adapters.processes import lives
 
 NOTICE = Notice(subject="home: node r2: FencingBegun", text="node r2: FencingBegun: Übel\n.\n")
 
@@ -176,6 +179,15 @@ async def test_who_says_nothing_is_told_of_in_words(monkeypatch: pytest.MonkeyPa
         )
     with pytest.raises(NotDelivered, match=r"sleep: it did not end in time$"):
         await Couriers("r1").deliver(Recipient(command=("/bin/sleep", "60")), NOTICE)
+
+
+async def test_a_command_that_leaves_work_in_the_background_has_delivered(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(couriers, "WITHIN", 2.0)
+    script = f"sleep 60 & echo $! > {tmp_path}/siren"
+    await Couriers("r1").deliver(Recipient(command=("/bin/sh", "-c", script)), NOTICE)
+    siren = int((tmp_path / "siren").read_text())
+    assert lives(siren)
+    os.kill(siren, signal.SIGKILL)
 
 
 async def test_a_command_reads_the_text_and_may_fail(tmp_path: Path) -> None:
