@@ -19,7 +19,7 @@ debian demo   qemu-system-x86 qemu-utils busybox-static zstd xorriso
 debian lab    ceph-common ceph-mon ceph-osd ceph-mgr python3-rados python3-rbd qemu-block-extra
 debian lab    dpkg-dev librados-dev librbd-dev util-linux iproute2 nftables openssl
 debian tests  chromium ovmf cpio libxml2-utils nut-server nut-client systemd xfsprogs spin debootstrap
-debian tests  swtpm swtpm-tools libvirt-l10n
+debian tests  swtpm swtpm-tools libvirt-l10n btrfs-progs
 
 gentoo demo   dev-lang/python dev-python/pip dev-python/libvirt-python app-emulation/libvirt
 gentoo demo   app-emulation/qemu sys-apps/busybox dev-libs/libisoburn sys-kernel/gentoo-kernel-bin
@@ -28,20 +28,21 @@ gentoo demo   USE: app-emulation/qemu "qemu_softmmu_targets_x86_64 vnc"
 gentoo lab    sys-cluster/ceph net-firewall/nftables sys-apps/iproute2 dev-libs/openssl
 gentoo lab    USE: app-emulation/qemu "rbd"
 gentoo tests  www-client/chromium sys-firmware/edk2-bin app-arch/cpio sys-power/nut sys-fs/xfsprogs app-crypt/swtpm
+gentoo tests  sys-fs/btrfs-progs
 
 fedora demo   python3 python3-pip python3-libvirt libvirt-daemon-kvm libvirt-client
 fedora demo   qemu-system-x86-core qemu-img busybox xorriso kernel-core
 fedora lab    ceph-common ceph-mon ceph-osd ceph-mgr python3-rados python3-rbd qemu-block-rbd
 fedora lab    nftables iproute openssl
-fedora tests  chromium gcc edk2-ovmf cpio nut xfsprogs swtpm swtpm-tools
+fedora tests  chromium gcc edk2-ovmf cpio nut xfsprogs btrfs-progs swtpm swtpm-tools
 
 arch demo     python python-pip libvirt-python libvirt qemu-base qemu-img busybox libisoburn linux
 arch lab      ceph qemu-block-rbd nftables iproute2 openssl
-arch tests    chromium gcc edk2-ovmf cpio nut xfsprogs swtpm
+arch tests    chromium gcc edk2-ovmf cpio nut xfsprogs btrfs-progs swtpm
 
 programs demo   libvirtd virsh qemu-system-x86_64 qemu-img busybox xorriso
 programs lab    ceph ceph-mon ceph-osd ceph-mgr ip nft openssl
-programs tests  cc cpio upsc mkfs.xfs
+programs tests  cc cpio upsc mkfs.xfs mkfs.btrfs
 END
 }
 

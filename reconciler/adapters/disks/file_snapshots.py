@@ -154,6 +154,7 @@ def copied(source: int, target: int, progress: Progress, stop: threading.Event) 
     """Make an open file the same as another one: in no time where they can share blocks, else by copying what
     is no hole. Raises OSError, and InterruptedError when it is told to stop."""
     size = os.fstat(source).st_size
+    os.ftruncate(target, size)  # a last block that is not full is shared only at the target's end
     if not _clone(source, target):
         os.ftruncate(target, 0)
         at = 0
@@ -168,7 +169,7 @@ def copied(source: int, target: int, progress: Progress, stop: threading.Event) 
                     return os.ftruncate(target, at)  # it has become shorter
                 at += sent
                 progress(at / size)
-    os.ftruncate(target, size)
+        os.ftruncate(target, size)
     progress(1.0)
 
 

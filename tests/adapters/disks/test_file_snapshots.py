@@ -13,6 +13,7 @@ from reconciler.adapters.disks.directory import DirectoryBackend
 from reconciler.adapters.disks.file_snapshots import FileSnapshots
 from reconciler.resources.images import Blank
 from reconciler.resources.virtualmachine import DiskFormat
+from tests.adapters.file_systems import mounted
 from tests.adapters.holding import Held
 
 MIB = 1 << 20
@@ -22,17 +23,10 @@ def quietly(done: float) -> None:
     pass
 
 
-@pytest.fixture
-def xfs(tmp_path: Path) -> Iterator[Path]:
-    """A small file system of its own."""
-    device, mount = tmp_path / "xfs.img", tmp_path / "xfs"
-    with device.open("wb") as file:
-        file.truncate(400 * MIB)
-    mount.mkdir()
-    subprocess.run(["mkfs.xfs", "-q", "-m", "reflink=1", device], check=True)
-    subprocess.run(["mount", "-o", "loop", device, mount], check=True)
-    yield mount
-    subprocess.run(["umount", mount], check=True)
+@pytest.fixture(params=["xfs", "btrfs"])
+def sharing(request, tmp_path: Path) -> Iterator[Path]:
+    with mounted(request.param, tmp_path) as place:
+        yield place
 
 
 async def filled(pool: DirectoryBackend, format: DiskFormat = DiskFormat.RAW) -> Path:
@@ -45,8 +39,8 @@ async def filled(pool: DirectoryBackend, format: DiskFormat = DiskFormat.RAW) ->
 
 
 @pytest.mark.parametrize("format", list(DiskFormat))
-async def test_a_snapshot_shares_its_blocks_with_the_image(xfs: Path, format: DiskFormat) -> None:
-    pool = DirectoryBackend(xfs)
+async def test_a_snapshot_shares_its_blocks_with_the_image(sharing: Path, format: DiskFormat) -> None:
+    pool = DirectoryBackend(sharing)
     path = await filled(pool, format)
     assert await pool.at_once("web.root", timeout=10.0)
     os.sync()
@@ -55,8 +49,24 @@ async def test_a_snapshot_shares_its_blocks_with_the_image(xfs: Path, format: Di
     assert before - (await pool.capacity(timeout=10.0)).free < MIB
     subprocess.run(["qemu-io", "-f", format, "-c", "write -P 9 8M 1M", path], check=True, stdout=-3)
     await pool.revert("web.root", "s", quietly)
-    read = subprocess.run(["qemu-io", "-f", format, "-c", "read -P 7 8M 64M", path], capture_output=True)
-    assert b"verification failed" not in read.stdout
+    subprocess.run(["qemu-io", "-f", format, "-c", "read -P 7 8M 64M", path], check=True, stdout=-3)
+    pool.close()
+
+
+async def test_going_back_shares_them_also_when_the_file_ended_within_a_block_and_has_grown(sharing) -> None:
+    pool = DirectoryBackend(sharing)
+    path = await filled(pool, DiskFormat.QCOW2)
+    subprocess.run(["qemu-img", "resize", "-q", path, "2G"], check=True)  # puts a short table at the end
+    before = path.read_bytes()
+    assert len(before) % 4096
+    await pool.take("web.root", "s", quietly)
+    subprocess.run(["qemu-io", "-f", "qcow2", "-c", "write -P 9 1G 1M", path], check=True, stdout=-3)
+    os.sync()
+    free = (await pool.capacity(timeout=10.0)).free
+    await pool.revert("web.root", "s", quietly)
+    os.sync()
+    assert free - (await pool.capacity(timeout=10.0)).free < 8 * MIB
+    assert path.read_bytes() == before
     pool.close()
 
 
