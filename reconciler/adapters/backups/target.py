@@ -10,20 +10,16 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
-import re
 import secrets
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from reconciler.adapters.backups.readme import README, SCRIPT, SUMS, about
 from reconciler.adapters.backups.vcl_restore import Unreadable, reading
-from reconciler.adapters.host.local_files import MOUNTS
+from reconciler.adapters.host.local_files import LOCAL, mount_under
 from reconciler.ports.backups import Found
 from reconciler.resources.errors import NoSpace, TargetUnavailable
 
-_LOCAL = frozenset(
-    {"bcachefs", "btrfs", "ext2", "ext3", "ext4", "f2fs", "jfs", "overlay", "tmpfs", "xfs", "zfs"}
-)
 _CACHE_SECONDS = 60.0
 """How long a client of NFS may take a directory for unchanged: `acdirmax` in nfs(5). CIFS: one second."""
 
@@ -41,7 +37,7 @@ class MountedTarget:
             except (FileNotFoundError, NotADirectoryError) as error:
                 cure = "mount it; or, for a new one: `vcl backup init`"
                 raise TargetUnavailable(f"{path} is no directory of vcl's backups", cure=cure) from error
-            self.patience = (0.0 if _is_local(path) else _CACHE_SECONDS) if patience is None else patience
+            self.patience = _patience(self._root) if patience is None else patience
             refused.pop_all()
 
     @classmethod
@@ -187,13 +183,9 @@ def _put(path: Path, content: bytes) -> None:
         os.fsync(file.fileno())
 
 
-def _is_local(path: Path) -> bool:
-    """Whether only this host writes there, by the kind of file system; one that is not known counts as
-    shared."""
-    device = os.stat(path).st_dev
-    wanted = f"{os.major(device)}:{os.minor(device)}"
+def _patience(directory: int) -> float:
+    """0 where only this host writes, by the kind of file system; an unknown one counts as shared."""
     with contextlib.suppress(OSError):
-        table = MOUNTS.read_text("utf-8", "replace")
-        if found := re.search(rf"^\d+ \d+ {wanted} .*? - (\S+)", table, re.MULTILINE):
-            return found[1] in _LOCAL
-    return False
+        if mount_under(directory).type in LOCAL:
+            return 0.0
+    return _CACHE_SECONDS

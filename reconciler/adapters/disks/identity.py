@@ -20,16 +20,12 @@ import uuid
 from pathlib import Path
 
 from reconciler.adapters.disks.marker import mark_of
-from reconciler.adapters.host.local_files import MOUNTS
+from reconciler.adapters.host.local_files import LOCAL, mount_under
 from reconciler.adapters.host.machine.facts import boot_id
 from reconciler.resources.errors import ImageInvalid
 
 _XFS_FSGEOMETRY = 0x80705864  # _IOR('X', 100, 112 bytes); the UUID is at byte 64 (xfs_fs.h)
 _XFS_GEOMETRY_BYTES, _XFS_UUID_AT = 112, 64
-_LOCAL = frozenset(
-    ("bcachefs", "btrfs", "ext2", "ext3", "ext4", "f2fs", "jfs", "overlay", "reiserfs", "tmpfs", "xfs", "zfs")
-)
-"""Types of file systems that one host has mounted at a time."""
 _SPACE = uuid.UUID("5f3b3f0c-6a3e-4d3b-9a55-3f1c2b7f8a10")
 
 
@@ -57,9 +53,9 @@ def linked_identity(descriptor: int) -> str:
 
 def filesystem(descriptor: int) -> str:
     """The id of the file system that an open file is on."""
-    kind, source = _mounted(descriptor)
-    found = _xfs_uuid(descriptor) or _fsid(descriptor) or uuid.uuid5(_SPACE, f"{kind}:{source}")
-    return f"{found}@{boot_id()}" if kind in _LOCAL else str(found)
+    mount = mount_under(descriptor)
+    found = _xfs_uuid(descriptor) or _fsid(descriptor) or uuid.uuid5(_SPACE, f"{mount.type}:{mount.source}")
+    return f"{found}@{boot_id()}" if mount.type in LOCAL else str(found)
 
 
 def _fsid(descriptor: int) -> str:
@@ -76,18 +72,6 @@ def _xfs_uuid(descriptor: int) -> uuid.UUID | None:
             return None
         raise
     return uuid.UUID(bytes=geometry[_XFS_UUID_AT : _XFS_UUID_AT + 16])
-
-
-def _mounted(descriptor: int) -> tuple[str, str]:
-    """Type and source of the mount that an open file is on: the kernel says which (mnt_id), not a path."""
-    info = Path(f"/proc/self/fdinfo/{descriptor}").read_text(encoding="ascii")
-    wanted = next(line.split()[1] for line in info.splitlines() if line.startswith("mnt_id:"))
-    for line in MOUNTS.read_text(encoding="utf-8", errors="surrogateescape").splitlines():
-        before, _, after = line.partition(" - ")
-        if before.split(" ", 1)[0] == wanted:
-            kind, source = after.split(" ")[:2]
-            return kind, source
-    raise OSError(errno.ENODEV, "the kernel does not say what is mounted there")
 
 
 def _device_id(device: int) -> str:

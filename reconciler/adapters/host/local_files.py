@@ -6,7 +6,9 @@ hold the store. The answer comes from the kernel's table of mounts, and what it 
 
 from __future__ import annotations
 
+import errno
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,16 +21,23 @@ SHARED = frozenset(
     | {"lustre", "ncpfs", "nfs", "nfs4", "ocfs2", "orangefs", "pvfs2", "smb3", "smbfs", "vboxsf", "virtiofs"}
 )
 """Types that other machines may reach too. FUSE (`fuse.anything`) can be anything, so it counts as shared."""
+LOCAL = frozenset(
+    ("bcachefs", "btrfs", "ext2", "ext3", "ext4", "f2fs", "jfs", "overlay", "reiserfs", "tmpfs", "xfs", "zfs")
+)
+"""Types that one host has mounted at a time."""
 
 _OCTAL = re.compile(r"\\([0-7]{3})")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mount:
-    """One line of the kernel's table: where it is mounted, and its type (ext4, nfs4, fuse.sshfs)."""
+    """One line of the kernel's table: where it is mounted, its type (ext4, nfs4, fuse.sshfs), and what is
+    mounted, as the table spells it."""
 
+    id: str
     point: str
     type: str
+    source: str
 
     @property
     def shared(self) -> bool:
@@ -42,18 +51,28 @@ def mount_of(path: str, mountinfo: str) -> Mount | None:
     Of mounts on top of each other the last one counts. The format: proc_pid_mountinfo(5).
     """
     best: Mount | None = None
-    for line in mountinfo.splitlines():
-        mount = _parse(line)
-        if mount and _within(path, mount.point) and (best is None or len(mount.point) >= len(best.point)):
+    for mount in _mounts(mountinfo):
+        if _within(path, mount.point) and (best is None or len(mount.point) >= len(best.point)):
             best = mount
     return best
+
+
+def mount_under(descriptor: int) -> Mount:
+    """The mount that an open file is on, by the kernel's word (mnt_id). Its device number would not do: on
+    btrfs no mount has that. Raises OSError."""
+    info = Path(f"/proc/self/fdinfo/{descriptor}").read_text(encoding="ascii")
+    wanted = next(line.split()[1] for line in info.splitlines() if line.startswith("mnt_id:"))
+    for mount in _mounts(_table(MOUNTS)):
+        if mount.id == wanted:
+            return mount
+    raise OSError(errno.ENODEV, "the kernel does not say what is mounted there")
 
 
 def require_local(path: Path, *, mounts: Path = MOUNTS) -> None:
     """Raise StoreUnavailable unless the file (which may not exist yet) would be on a local file system."""
     cure = "put the store on a local disk of this node, for example below /var/lib/vcl"
     try:
-        table = mounts.read_text(encoding="utf-8", errors="surrogateescape")
+        table = _table(mounts)
     except OSError as error:
         raise StoreUnavailable(
             f"cannot tell which file system {path} is on: {mounts}: {error.strerror}", cure=cure
@@ -69,12 +88,17 @@ def require_local(path: Path, *, mounts: Path = MOUNTS) -> None:
         )
 
 
-def _parse(line: str) -> Mount | None:
-    before, separator, after = line.partition(" - ")
-    fields, kind = before.split(" "), after.split(" ")[0]
-    if not separator or len(fields) < 6 or not kind:
-        return None
-    return Mount(point=_OCTAL.sub(lambda found: chr(int(found[1], 8)), fields[4]), type=kind)
+def _table(file: Path) -> str:
+    return file.read_bytes().decode(errors="surrogateescape")
+
+
+def _mounts(mountinfo: str) -> Iterator[Mount]:
+    for line in mountinfo.split("\n"):  # a carriage return is part of a name
+        before, _, after = line.partition(" - ")
+        match before.split(" "), after.split(" "):
+            case [id, _, _, _, point, _, *_], [kind, source, *_]:
+                point = _OCTAL.sub(lambda found: chr(int(found[1], 8)), point)
+                yield Mount(id=id, point=point, type=kind, source=source)
 
 
 def _within(path: str, point: str) -> bool:

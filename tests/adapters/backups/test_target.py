@@ -15,6 +15,7 @@ from reconciler.adapters.backups.target import MountedTarget
 from reconciler.ports.backups import BackupTarget
 from reconciler.resources.errors import NoSpace, TargetUnavailable
 from reconciler.testing.backup_target_contract import BackupTargetContract
+from tests.adapters.file_systems import mounted
 
 
 class TestMounted(BackupTargetContract):
@@ -88,6 +89,13 @@ def test_a_file_system_of_this_host_alone_needs_no_patience(small: Path) -> None
     target = MountedTarget.make(small)
     assert target.patience == 0.0
     target.close()
+
+
+def test_nor_does_btrfs_whose_files_have_device_numbers_that_no_mount_has(tmp_path: Path) -> None:
+    with mounted("btrfs", tmp_path) as place:
+        target = MountedTarget.make(place)
+        target.close()
+    assert target.patience == 0.0
 
 
 @pytest.mark.parametrize("name", [b"B\xfccher", "a\u2028b".encode()])

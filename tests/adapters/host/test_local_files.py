@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from reconciler.adapters.host.local_files import Mount, mount_of, require_local
+from reconciler.adapters.host.local_files import mount_of, require_local
 from reconciler.resources.errors import StoreUnavailable
 
 TABLE = """\
@@ -35,7 +35,8 @@ broken line
     ],
 )
 def test_the_innermost_and_latest_mount_counts(path: str, point: str, type: str) -> None:
-    assert mount_of(path, TABLE) == Mount(point=point, type=type)
+    mount = mount_of(path, TABLE)
+    assert (mount.point, mount.type) == (point, type)
 
 
 def test_a_table_without_the_path_says_nothing() -> None:
@@ -64,6 +65,14 @@ def test_what_the_kernel_does_not_say_is_a_no(tmp_path: Path) -> None:
     mounts.write_text("")
     with pytest.raises(StoreUnavailable, match="cannot tell which file system"):
         require_local(tmp_path, mounts=mounts)
+
+
+@pytest.mark.parametrize("name", ["nas\r", "a\u2028b"], ids=["of a script with CRLF", "line separator"])
+def test_only_a_line_feed_ends_a_line_of_the_table(name: str, tmp_path: Path) -> None:
+    mounts = tmp_path / "mountinfo"
+    mounts.write_text(f"{TABLE}47 28 0:47 / /mnt/{name} rw - nfs4 server:/ rw\n", encoding="utf-8")
+    with pytest.raises(StoreUnavailable, match="shared file system"):
+        require_local(Path("/mnt", name, "store.db"), mounts=mounts)
 
 
 def test_a_symlink_to_a_share_does_not_help(tmp_path: Path) -> None:
