@@ -7,6 +7,7 @@ Invariant: nothing is said about images unless the id was read through the same 
 
 from __future__ import annotations
 
+import errno
 import os
 import uuid
 from pathlib import Path
@@ -42,7 +43,7 @@ class Marker:
         known = self._known or self._recall()  # first: another thread may be writing the marker
         found = _read(directory)
         if known is None:
-            known = found or _write(directory)
+            known = found or _write(directory, self._path)
             self._remember(known)
         elif found != known:
             raise PoolUnavailable(
@@ -90,7 +91,7 @@ def _read(directory: int) -> str:
         os.close(descriptor)
 
 
-def _write(directory: int) -> str:
+def _write(directory: int, path: Path) -> str:
     """Make a marker; when another node was faster, its id counts."""
     value, partial = str(uuid.uuid4()), f"{MARKER}.{uuid.uuid4().hex}.tmp"
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
@@ -101,6 +102,13 @@ def _write(directory: int) -> str:
         os.link(partial, MARKER, src_dir_fd=directory, dst_dir_fd=directory)
     except FileExistsError:
         value = _read(directory)
+    except OSError as error:
+        if error.errno not in (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS):
+            raise
+        raise PoolUnavailable(
+            f"the file system of {path} has no hard links, by which a new image never replaces another",
+            cure="put the pool on one that has: ext4, XFS, btrfs, NFS, CephFS",
+        ) from error
     finally:
         os.close(descriptor)
         os.unlink(partial, dir_fd=directory)

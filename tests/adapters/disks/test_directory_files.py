@@ -1,6 +1,7 @@
 """What the directory backend does with names, links, hostile images, half-made files and absent mounts."""
 
 import asyncio
+import errno
 import fcntl
 import os
 import shlex
@@ -497,6 +498,15 @@ class TestThePoolItself:
         moved = DirectoryBackend(tmp_path / "new", remembered=tmp_path / "state" / "pools" / "default")
         assert await see(moved, "a") is None
         moved.close()
+
+    async def test_a_file_system_without_hard_links_is_told_for_what_it_is(self, backend, pool, monkeypatch):
+        def link(*_, **__):  # as exFAT answers
+            raise OSError(errno.EPERM, os.strerror(errno.EPERM))
+
+        monkeypatch.setattr(os, "link", link)
+        with pytest.raises(PoolUnavailable, match="has no hard links"):
+            await see(backend, "a")
+        assert not any(pool.iterdir())
 
     async def test_another_pool_in_its_place_is_noticed(self, backend: DirectoryBackend, pool: Path) -> None:
         await make(backend, "a", Blank(size=MIB))
