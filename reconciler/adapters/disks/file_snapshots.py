@@ -26,7 +26,8 @@ from reconciler.resources.snapshots import ImageSnapshot
 
 _FICLONE = 0x40049409  # linux/fs.h
 _NO_CLONES = frozenset({errno.EOPNOTSUPP, errno.EXDEV, errno.EINVAL, errno.ENOTTY, errno.ENOSYS})
-_PIECE = 16 << 20
+_PIECE = 1 << 20
+_ZEROS = bytes(_PIECE)
 _PARTIAL = ".tmp"
 
 
@@ -152,7 +153,7 @@ class FileSnapshots:
 
 def copied(source: int, target: int, progress: Progress, stop: threading.Event) -> None:
     """Make an open file the same as another one: in no time where they can share blocks, else by copying what
-    is no hole. Raises OSError, and InterruptedError when it is told to stop."""
+    is not zeros. Raises OSError, and InterruptedError when it is told to stop."""
     size = os.fstat(source).st_size
     os.ftruncate(target, size)  # a last block that is not full is shared only at the target's end
     if not _clone(source, target):
@@ -163,11 +164,11 @@ def copied(source: int, target: int, progress: Progress, stop: threading.Event) 
             while at < end:
                 if stop.is_set():
                     raise InterruptedError("the copy was cancelled")
-                os.lseek(target, at, os.SEEK_SET)
-                sent = os.sendfile(target, source, at, min(_PIECE, end - at))
-                if not sent:
+                piece = os.pread(source, min(_PIECE, end - at), at)
+                if not piece:
                     return os.ftruncate(target, at)  # it has become shorter
-                at += sent
+                # CephFS and NFS before 4.2 tell of no holes: a copy would take all that the guest sees.
+                at += len(piece) if _ZEROS.startswith(piece) else os.pwrite(target, piece, at)
                 progress(at / size)
         os.ftruncate(target, size)
     progress(1.0)

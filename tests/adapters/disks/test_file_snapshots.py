@@ -91,6 +91,21 @@ async def test_elsewhere_it_is_a_copy_without_the_holes(tmpfs: Path) -> None:
     pool.close()
 
 
+async def test_zeros_take_no_room_in_either_copy_where_the_file_system_calls_them_data(tmpfs: Path) -> None:
+    """CephFS and NFS before 4.2 say so of every hole."""
+    pool, path = DirectoryBackend(tmpfs), tmpfs / "web.root.raw"
+    content = bytes(20 * MIB + 5) + b"data" + bytes(20 * MIB)
+    path.write_bytes(content)
+    await pool.take("web.root", "s", quietly)
+    path.write_bytes(b"x" * len(content))
+    await pool.revert("web.root", "s", quietly)
+    (found,) = await pool.snapshots("web.root", timeout=10.0)
+    pool.close()
+    for copy in Path(found.path), path:
+        assert copy.read_bytes() == content
+        assert copy.stat().st_blocks * 512 <= 2 * MIB
+
+
 @pytest.fixture
 async def pool(tmpfs):
     """Its image has the snapshot `s`."""
@@ -103,7 +118,7 @@ async def pool(tmpfs):
 
 async def test_a_revert_that_is_cancelled_again_and_again_ends_only_with_its_writing(pool, monkeypatch):
     """The agent cancels at each try, and gives the claim up when the task has ended."""
-    async with Held(monkeypatch, os, "sendfile") as write:
+    async with Held(monkeypatch, os, "pwrite") as write:
         reverting = await write.begin(pool.revert("web.root", "s", quietly))
         for _ in range(3):
             reverting.cancel()
