@@ -16,6 +16,7 @@ def usb_devices(sys: Path = SYS, proc: Path = Path("/proc")) -> tuple[PciFacts, 
     """All but hubs, as PCI devices without a code. Their `disks` are those that the host uses: who names a
     stick wants what is on it. Raises OSError."""
     used = {*text_of(proc / "self/mountinfo").split(), *text_of(proc / "swaps").split()}
+    used |= {f"/dev/{each.name}" for each in sys.glob("fs/btrfs/*/devices/*")}  # the table names one at most
     blocks = [each.resolve() for each in (sys / "class/block").glob("*")]
     links = [each.resolve() for each in (sys / "class/net").glob("*")]
     disks = [each for each in blocks if _in_use(each, used)]
@@ -24,7 +25,7 @@ def usb_devices(sys: Path = SYS, proc: Path = Path("/proc")) -> tuple[PciFacts, 
 
 def _in_use(block: Path, used: set[str]) -> bool:
     """Whether a disk or partition is mounted, swapped to, or part of another one. `used`: the words of
-    /proc/self/mountinfo and /proc/swaps."""
+    /proc/self/mountinfo and /proc/swaps, and the devices of btrfs."""
     return not used.isdisjoint((text_of(block / "dev"), f"/dev/{block.name}")) or any(
         (block / "holders").glob("*")
     )

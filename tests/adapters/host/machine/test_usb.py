@@ -60,5 +60,19 @@ def test_a_mounted_disk_and_an_interface_that_is_up_are_the_hosts(tmp_path: Path
     ]
 
 
+def test_so_is_each_disk_of_a_mounted_btrfs_though_the_table_of_mounts_names_one(tmp_path: Path) -> None:
+    members, proc = tmp_path / "fs/btrfs/7f3a/devices", tmp_path / "proc"
+    members.mkdir(parents=True)
+    for number, disk in enumerate(("sda", "sdb", "sdc"), 1):
+        plug(tmp_path, f"1-{number}", number, idProduct="1")
+        listed(tmp_path, "block", tmp_path / BUS / f"1-{number}/block" / disk, dev=f"8:{16 * number}")
+    for disk in ("sda", "sdb"):
+        (members / disk).symlink_to(tmp_path / "class/block" / disk)
+    (proc / "self").mkdir(parents=True)
+    (proc / "self/mountinfo").write_text("73 52 0:44 / /mnt rw - btrfs /dev/sda rw\n")
+    found = [device.obstacle for device in judged_usb(usb_devices(tmp_path, proc))]
+    assert found == ["the host has sda on it", "the host has sdb on it", None]
+
+
 def test_a_machine_without_usb_has_none(tmp_path: Path) -> None:
     assert usb_devices(tmp_path) == ()
