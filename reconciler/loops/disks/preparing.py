@@ -63,11 +63,13 @@ log = logging.getLogger(__name__)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Look:
     """`definition` is None while `prepared.missing` names disks that must be made or grown first. `images`:
-    by the key of its name the identity of each writable one, empty when it is not made."""
+    by the key of its name the identity of each writable one, empty when it is not made. `foreign`: those of
+    what domainXML has it write to. A claim may hold each by further identities."""
 
     prepared: Prepared
     definition: Definition | None
     images: Mapping[str, str]
+    foreign: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
 
 
@@ -151,7 +153,13 @@ class DiskWork:
         held = tuple(sorted(await with_former(self._context, identities)))
         files = tuple(path for path in written_by_xml(vm) if path in foreign and is_file(foreign[path]))
         prepared = Prepared(uid=uid, generation=generation, identities=held, own=files)
-        return Look(prepared=prepared, definition=definition, images=images, notes=notes)
+        return Look(
+            prepared=prepared,
+            definition=definition,
+            images=images,
+            foreign=tuple(foreign.values()),
+            notes=notes,
+        )
 
     async def _refuse_writing(self, record: SpecRecord, item: _Planned, info: ImageInfo) -> None:
         """To a template, or to a clone whose template has changed."""

@@ -19,13 +19,23 @@ from reconciler.resources.domains import Observed, Stranger
 from reconciler.resources.errors import ControllerError
 from reconciler.resources.images import RbdName
 from reconciler.resources.kinds import Kind
-from reconciler.resources.records import Binding, Claim, ClaimPhase, DiskClaim, Intent, Pin, TpmRecord, dump
+from reconciler.resources.records import (
+    Binding,
+    Claim,
+    ClaimPhase,
+    DiskClaim,
+    Intent,
+    Pin,
+    SchemaRecord,
+    TpmRecord,
+    dump,
+)
 from reconciler.resources.status import ConditionType
 from reconciler.resources.transactions import Put, Resolution, Txn, Unresolved
 from reconciler.sim.ceph import SimCeph, SimClient, SimImage
 from reconciler.sim.clock import LoopClock
 from reconciler.sim.controller import DummyController
-from reconciler.sim.disks import SimFiles
+from reconciler.sim.disks import SimDisks, SimFiles
 from reconciler.sim.guests.guests import Faults
 from reconciler.sim.killpoints import KillController, Killpoint, KillStore
 from reconciler.sim.manifests import MemoryBaseStore, MemoryManifestDirectory
@@ -70,6 +80,7 @@ class World:
         self.ceph = SimCeph()
         self.ceph.images[ROOT] = SimImage(id="1001", size=1 << 20)
         self.files = SimFiles()
+        self.pool = SimDisks(self.files)
         self.dummy = DummyController()
         self.guests = RbdGuests(self.dummy, self.ceph)
         self.store = VagueStore()
@@ -91,7 +102,7 @@ class World:
             clock=LoopClock(),
             ids=SystemIds(),
             controllers={"dummy": controller},
-            backends={"ceph": SimRbd(self.ceph, files=self.files)},
+            backends={"ceph": SimRbd(self.ceph, files=self.files), "dir": self.pool},
         )
         await node.start()
         sync = ManifestSync(
@@ -245,12 +256,49 @@ class TestTakingOver:
         assert record.metadata.uid == UUID
         assert world.claim() is None
 
+    async def test_a_file_that_only_its_xml_names_is_claimed_too(self, world: World) -> None:
+        world.files.add("/srv/data.raw", size=1 << 20)
+        world.dummy.hypervisor.foreign("web", UUID, writable=(ROOT.path, "/srv/data.raw"))
+        world.guests.qemus.by_hand("web", (ROOT,))
+        disk = "<disk type='file'><source file='/srv/data.raw'/><target dev='vdb'/></disk>"
+        content = MANIFEST + f'  domainXML: "<domain><devices>{disk}</devices></domain>"\n'.encode()
+        assert (await world.adopt(content=content)).error == ""
+        assert world.files.identity("/srv/data.raw") in world.claim().disks
+
     async def test_what_its_tpm_remembers_is_known_to_all_nodes(self, world: World) -> None:
         world.make_domain()
         world.dummy.hypervisor.tpms[UUID] = {"tpm2/tpm2-00.permall": b"keys"}
         assert (await world.adopt()).result == "adopted"
         kept = world.node.views.record(keys.tpm(UUID), TpmRecord)
         assert kept == TpmRecord(files={"tpm2/tpm2-00.permall": "a2V5cw=="})
+
+
+class TestAnImageWithTwoIdentities:
+    """The domain shows one of them, and the claim holds both."""
+
+    async def held(self, world: World) -> set[str]:
+        """Beside its name in the pool and its own identity."""
+        world.files.add("/pool/web-disk.raw", size=1 << 20)
+        world.dummy.hypervisor.foreign("web", UUID, writable=("/pool/web-disk.raw",))
+        result = await world.adopt(content=MANIFEST.replace(b"pool: ceph", b"pool: dir"))
+        assert (result.result, result.error) == ("adopted", "")
+        return {*world.claim().disks} - {"name/dir/web-disk", world.files.identity("/pool/web-disk.raw")}
+
+    async def test_while_the_store_is_of_the_older_release(self, world: World) -> None:
+        await world.node.put(keys.SCHEMA, dump(SchemaRecord(version=2)))
+        await world.node.until(lambda: world.node.views.schema() == 2)
+        world.node.writer.guard(keys.SCHEMA, world.node.cache.revision_of(keys.SCHEMA))
+        world.node.context.pools.former_names = True
+        assert await self.held(world) == {f"{world.files.fsid}/1"}
+
+    async def test_when_its_file_has_a_hard_link_elsewhere(self, world: World) -> None:
+        inspect = world.pool.inspect
+
+        async def linked(image, *, timeout):
+            return replace(await inspect(image, timeout=timeout), linked="disk@boot-1/1")
+
+        world.pool.inspect = linked
+        assert await self.held(world) == {"disk@boot-1/1"}
 
 
 class TestRefused:
