@@ -99,9 +99,19 @@ def _write(directory: int, path: Path) -> str:
     try:
         os.write(descriptor, f"{value}\n".encode())
         os.fsync(descriptor)
-        os.link(partial, MARKER, src_dir_fd=directory, dst_dir_fd=directory)
+        _link(directory, partial, path)
     except FileExistsError:
         value = _read(directory)
+    finally:
+        os.close(descriptor)
+        os.unlink(partial, dir_fd=directory)
+    os.fsync(directory)
+    return value
+
+
+def _link(directory: int, partial: str, path: Path) -> None:
+    try:
+        os.link(partial, MARKER, src_dir_fd=directory, dst_dir_fd=directory)
     except OSError as error:
         if error.errno not in (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS):
             raise
@@ -109,8 +119,3 @@ def _write(directory: int, path: Path) -> str:
             f"the file system of {path} has no hard links, by which a new image never replaces another",
             cure="put the pool on one that has: ext4, XFS, btrfs, NFS, CephFS",
         ) from error
-    finally:
-        os.close(descriptor)
-        os.unlink(partial, dir_fd=directory)
-    os.fsync(directory)
-    return value
