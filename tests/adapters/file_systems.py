@@ -19,4 +19,4 @@ def mounted(kind: str, below: Path) -> Iterator[Path]:
     try:
         yield place
     finally:
-        subprocess.run(["umount", "--lazy", place], check=True)
+        subprocess.run(["umount", place], check=True)
