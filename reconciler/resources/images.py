@@ -108,6 +108,11 @@ class ImageInfo:
     features: tuple[str, ...] = ()
     reverting: str = ""
 
+    @property
+    def identities(self) -> tuple[str, ...]:
+        """All by which a claim holds it."""
+        return (self.identity, self.linked) if self.linked else (self.identity,)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Blank:

@@ -133,7 +133,7 @@ class AdoptionChecks:
                 cure="correct the disks in the manifest, and leave `size` out",
             )
         live = {await identity_of(self._context, path): path for path in found.writable}
-        compare_images(live, (*look.images.values(), *look.foreign))
+        compare_images(live, (*look.images.values(), *look.foreign.values()))
         observed = await self._observe(draft)
         return Running(look=look, observed=observed, clients=await self._own_clients(draft, look, observed))
 

@@ -63,13 +63,13 @@ log = logging.getLogger(__name__)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Look:
     """`definition` is None while `prepared.missing` names disks that must be made or grown first. `images`:
-    by the key of its name the identity of each writable one, empty when it is not made. `foreign`: those of
-    what domainXML has it write to. A claim may hold each by further identities."""
+    by the key of its name the identity of each writable one, empty when it is not made. `foreign`: by path
+    those of what else its definition writes to. A claim may hold each by further identities."""
 
     prepared: Prepared
     definition: Definition | None
     images: Mapping[str, str]
-    foreign: tuple[str, ...] = ()
+    foreign: Mapping[str, str] = field(default_factory=dict)
     notes: tuple[str, ...] = ()
 
 
@@ -127,7 +127,7 @@ class DiskWork:
                 if not runs:
                     await self._refuse_writing(record, item, item.action.info)
                 await record_layers(self._context, item.pool)
-                identities.update(_names_of(item.action.info))
+                identities.update(item.action.info.identities)
         notes = tuple(p.action.note for p in planned if isinstance(p.action, Use) and p.action.note)
         images = {
             name_key(p.pool, p.image): "" if isinstance(p.action, Make) else p.action.info.identity
@@ -153,13 +153,7 @@ class DiskWork:
         held = tuple(sorted(await with_former(self._context, identities)))
         files = tuple(path for path in written_by_xml(vm) if path in foreign and is_file(foreign[path]))
         prepared = Prepared(uid=uid, generation=generation, identities=held, own=files)
-        return Look(
-            prepared=prepared,
-            definition=definition,
-            images=images,
-            foreign=tuple(foreign.values()),
-            notes=notes,
-        )
+        return Look(prepared=prepared, definition=definition, images=images, foreign=foreign, notes=notes)
 
     async def _refuse_writing(self, record: SpecRecord, item: _Planned, info: ImageInfo) -> None:
         """To a template, or to a clone whose template has changed."""
@@ -247,7 +241,7 @@ class DiskWork:
                 if not disk.read_only:
                     await self._refuse_writing(record, planned, info)
                     await record_layers(self._context, planned.pool)
-                    held.update(_names_of(info))
+                    held.update(info.identities)
                 held |= await with_former(self._context, held)
                 missing = not isinstance(planned.action, Use)
                 volumes = await self.volumes_of(record, (disk,))
@@ -470,11 +464,6 @@ class DiskWork:
         known = {item.action.info.path for item in planned if isinstance(item.action, Use)}
         paths = sorted(set(definition.writable) - known)
         return {path: await identity_of(self._context, path) for path in paths}
-
-
-def _names_of(info: ImageInfo) -> tuple[str, ...]:
-    """All identities of an image."""
-    return (info.identity, info.linked) if info.linked else (info.identity,)
 
 
 def _owner(holder: Holder) -> str:

@@ -100,7 +100,7 @@ class SnapshotImages:
         found: list[str] = []
         for image in (kept.image for kept in images):
             if (info := await look(self._context, image.pool, image.image)) is not None:
-                found += filter(None, (info.identity, info.linked))
+                found += info.identities
             elif whole:
                 raise ImageMissing(
                     f"disk '{image.disk}' of '{vm}' has no image {where(image.pool, image.image)}",
