@@ -51,7 +51,8 @@ class ExitReason(StrEnum):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttachedDisk:
     """One disk, ready to be attached. `path` is absolute, or `rbd:POOL[/NAMESPACE]/IMAGE` with its
-    `access`. `size`: in bytes, 0 when it does not matter."""
+    `access`. `size`: in bytes, 0 when it does not matter. `is_device`: it is a block device, also
+    where its path is not in /dev."""
 
     name: str
     path: str
@@ -59,6 +60,7 @@ class AttachedDisk:
     read_only: bool = False
     access: RbdAccess | None = None
     size: int = 0
+    is_device: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

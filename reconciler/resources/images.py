@@ -113,6 +113,11 @@ class ImageInfo:
         """All by which a claim holds it."""
         return (self.identity, self.linked) if self.linked else (self.identity,)
 
+    @property
+    def is_device(self) -> bool:
+        """Whether it is a block device of the host."""
+        return self.identity.startswith("block/")
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Blank:

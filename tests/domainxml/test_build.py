@@ -231,11 +231,12 @@ class TestDisks:
         driver = attributes(define(disks=(Disk(name="root"),)), "devices/disk/driver")[0]
         assert driver["error_policy"] == "stop"
 
-    def test_a_block_device_is_one(self, define: Define) -> None:
-        attached = (AttachedDisk(name="root", path="/dev/vg/root", format=DiskFormat.RAW),)
+    @pytest.mark.parametrize(("path", "said"), [("/dev/vg/root", False), ("/pool/link", True)])
+    def test_a_block_device_is_one(self, define: Define, path: str, said: bool) -> None:
+        attached = (AttachedDisk(name="root", path=path, format=DiskFormat.RAW, is_device=said),)
         definition = define(disks=(Disk(name="root"),), attached=attached)
         assert describe_xml(definition.document).disks[0].type == "block"
-        assert definition.writable == ("/dev/vg/root",)
+        assert definition.writable == (path,)
 
     def test_the_first_disk_is_booted_first(self, define: Define) -> None:
         definition = define(disks=(Disk(name="a"), Disk(name="b")))

@@ -134,7 +134,7 @@ class DirectoryBackend:
                 f"the image '{image}' has {format_bytes(info.size)}: never shrunk to {format_bytes(size)}",
                 cure="ask for its present size; to use less space, copy the data to a new disk",
             )
-        if info.identity.startswith("block/"):
+        if info.is_device:
             raise ImageInvalid(f"{info.path} is a block device", cure="grow it where it was made (lvextend)")
         await self._refuse_held(image, info, timeout, "grown")
         await self._qemu_img.resize(info.path, info.format, size, timeout=timeout)

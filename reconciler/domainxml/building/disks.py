@@ -39,6 +39,7 @@ class _Wanted:
     bus: str
     cache: DiskCache | None
     access: RbdAccess | None = None
+    is_device: bool = False
 
 
 def overlay_disks(draft: Draft) -> None:
@@ -98,6 +99,7 @@ def _wanted(attached: AttachedDisk, disk: Disk) -> _Wanted:
         bus=disk.bus.value,
         cache=disk.cache,
         access=attached.access,
+        is_device=attached.is_device,
     )
 
 
@@ -160,7 +162,7 @@ def _lay_over(draft: Draft, disk: ET.Element, wanted: _Wanted) -> None:
     if wanted.access is not None:
         put_rbd(disk, wanted.path, wanted.access)
     else:
-        put_local(disk, wanted.path)
+        put_local(disk, wanted.path, is_device=wanted.is_device)
     driver = ensure(disk, "driver")
     driver.attrib.update({"name": "qemu", "type": wanted.format.value})
     if wanted.cache not in (None, DiskCache.NONE):

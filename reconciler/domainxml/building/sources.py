@@ -25,9 +25,9 @@ def place_of(disk: ET.Element) -> str | None:
     return posixpath.normpath(path) if path else None
 
 
-def put_local(disk: ET.Element, path: str) -> None:
-    """A file or a block device of the host."""
-    kind, key = ("block", "dev") if path.startswith("/dev/") else ("file", "file")
+def put_local(disk: ET.Element, path: str, *, is_device: bool) -> None:
+    """A file or a block device of the host. QEMU opens neither as the other."""
+    kind, key = ("block", "dev") if is_device or path.startswith("/dev/") else ("file", "file")
     if place_of(disk) != posixpath.normpath(path):
         _renew(disk)
     source = ensure(disk, "source")

@@ -490,4 +490,5 @@ def _attached(item: _Planned) -> AttachedDisk:
         read_only=item.disk.read_only,
         access=info.access,
         size=info.size,
+        is_device=info.is_device,
     )
