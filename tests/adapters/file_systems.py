@@ -20,3 +20,25 @@ def mounted(kind: str, below: Path) -> Iterator[Path]:
         yield place
     finally:
         subprocess.run(["umount", place], check=True)
+
+
+@contextlib.contextmanager
+def block_device(file: Path, *options: str) -> Iterator[Path]:
+    """A loop device that shows a file; `options` are losetup's."""
+    device = subprocess.check_output(["losetup", "--find", "--show", *options, file], text=True).strip()
+    try:
+        yield Path(device)
+    finally:
+        subprocess.run(["losetup", "--detach", device], check=True)
+
+
+@contextlib.contextmanager
+def mounted_ext4(disk: Path, place: Path) -> Iterator[None]:
+    """A new file system in a file or on a block device, as a person mounts a guest's disk to mend it."""
+    place.mkdir()
+    subprocess.run(["mkfs.ext4", "-q", "-F", disk], check=True)
+    subprocess.run(["mount", disk, place], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["umount", place], check=True)

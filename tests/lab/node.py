@@ -255,11 +255,9 @@ class LabNode:
         (pid,) = self.qemus(name)
         return pid
 
-    def hold(self, *command: str | Path) -> subprocess.Popen[bytes]:
+    def hold(self, *command: str | Path, stdout: Any = subprocess.DEVNULL) -> subprocess.Popen[bytes]:
         """A process of somebody else, ended after the test."""
-        made = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
-        )
+        made = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=stdout, stderr=subprocess.DEVNULL)
         self._holders.append(made)
         return made
 

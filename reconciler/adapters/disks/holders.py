@@ -2,6 +2,7 @@
 
 Two ways are asked, since each is blind somewhere: /proc shows every process, but of this host only (and
 without root only one's own); QEMU's own locks on the image reach as far as the file system's locks do.
+What this host has mounted, the kernel writes to itself: /sys shows that.
 Invariant: a running QEMU that may write is always found by at least one of them when vcld is root.
 """
 
@@ -13,8 +14,10 @@ import fcntl
 import os
 import stat
 import struct
+from collections.abc import Callable
 from pathlib import Path
 
+from reconciler.adapters.host.machine import blocks
 from reconciler.resources.images import Holder
 
 _WRITER_BYTE = 101  # QEMU locks byte 100 + permission; permission 1 is "write" (block/file-posix.c)
@@ -27,42 +30,71 @@ _VANISHED = (FileNotFoundError, ProcessLookupError, PermissionError)
 
 def holders(descriptor: int) -> tuple[Holder, ...]:
     """Everybody but this process who can write to an open file, sorted. Raises OSError."""
-    wanted = os.fstat(descriptor)
-    found = tuple(_processes(wanted))
+    found = _on_this_host(descriptor)
     if not found and _locked(descriptor):
         found = (Holder(client="lock", description="a QEMU that this host does not see holds its lock"),)
     return found
 
 
-def _processes(wanted: os.stat_result) -> list[Holder]:
-    block = stat.S_ISBLK(wanted.st_mode)
-    found: list[Holder] = []
-    for process in sorted(int(name) for name in os.listdir("/proc") if name.isdigit()):
-        if process != os.getpid() and _has_open(process, wanted, block):
-            found.append(_describe(process))
-    return found
+def writers(path: str) -> tuple[Holder, ...]:
+    """Those of this host, without opening the file; none where there is no way to it. Raises OSError."""
+    try:
+        descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+    except FileNotFoundError, NotADirectoryError, PermissionError:
+        return ()
+    try:
+        return _on_this_host(descriptor)
+    finally:
+        os.close(descriptor)
 
 
-def _has_open(process: int, wanted: os.stat_result, block: bool) -> bool:
+def _on_this_host(descriptor: int) -> tuple[Holder, ...]:
+    wanted, own = os.fstat(descriptor), os.getpid()
+    parts = _parts(wanted.st_rdev) if stat.S_ISBLK(wanted.st_mode) else {}
+    _, inode = _info(own, str(descriptor))
+
+    def is_it(path: str) -> bool:
+        seen = os.stat(path)
+        return seen.st_rdev in parts if stat.S_ISBLK(seen.st_mode) else os.path.samestat(seen, wanted)
+
+    processes = sorted(int(name) for name in os.listdir("/proc") if name.isdigit() and int(name) != own)
+    found = [_describe(process) for process in processes if _has_open(process, inode, is_it)]
+    for loop, shown in blocks.loops():
+        with contextlib.suppress(OSError):  # its file is deleted, or on storage that is away
+            if is_it(shown):
+                found.append(Holder(client=f"kernel:{loop}", description=f"the loop device /dev/{loop}"))
+    for part in sorted(blocks.mounted() & {*parts.values()}) if parts else ():
+        found.append(Holder(client=f"kernel:{part.name}", description=f"a mount of /dev/{part.name}"))
+    return tuple(found)
+
+
+def _parts(device: int) -> dict[int, Path]:
+    """By their numbers, a block device and all those whose writes end on it."""
+    found = blocks.with_parts(Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}"))
+    return {os.makedev(*map(int, (each / "dev").read_bytes().split(b":"))): each for each in found}
+
+
+def _has_open(process: int, inode: bytes | None, is_it: Callable[[str], bool]) -> bool:
+    """Only a file that may be the one is asked what it is: one on a mount that is dead would hang."""
     directory = f"/proc/{process}/fd"
     with contextlib.suppress(*_VANISHED):
         for number in os.listdir(directory):
             with contextlib.suppress(*_VANISHED):
-                seen = os.stat(f"{directory}/{number}")
-                if block:
-                    same = stat.S_ISBLK(seen.st_mode) and seen.st_rdev == wanted.st_rdev
-                else:
-                    same = (seen.st_dev, seen.st_ino) == (wanted.st_dev, wanted.st_ino)
-                if same and _flags(process, number) & _WRITABLE:
-                    return True
+                name = os.readlink(path := f"{directory}/{number}")
+                if name.startswith("/"):
+                    writes, seen = _info(process, number)
+                    if writes and (seen == inode or name.startswith("/dev/")) and is_it(path):
+                        return True
     return False
 
 
-def _flags(process: int, number: str) -> int:
-    for line in Path(f"/proc/{process}/fdinfo/{number}").read_text(encoding="ascii").splitlines():
-        if line.startswith("flags:"):
-            return int(line.split()[1], 8)
-    return 0
+def _info(process: int, number: str) -> tuple[bool, bytes | None]:
+    """Whether an open file can be written to, and since Linux 5.14 its inode: the kernel knows both without
+    asking the file system."""
+    with open(f"/proc/{process}/fdinfo/{number}", "rb", buffering=0) as file:
+        words = file.read(200).split()
+    info = dict(zip(words[::2], words[1::2], strict=False))
+    return bool(int(info[b"flags:"], 8) & _WRITABLE), info.get(b"ino:")
 
 
 def _describe(process: int) -> Holder:

@@ -273,11 +273,6 @@ class DiskWork:
             found.add(await identity_of(self._context, path))
         return frozenset(found)
 
-    async def holders(self, record: SpecRecord, vm: VirtualMachineSpec) -> tuple[str, ...]:
-        """Who else has the VM's writable images open, for an error message: 'IMAGE by WHO', sorted."""
-        held = await self.held(record, vm)
-        return tuple(sorted(f"{image} by {who.description} ({who.client})" for image, who in held))
-
     async def held(self, record: SpecRecord, vm: VirtualMachineSpec) -> tuple[tuple[str, Holder], ...]:
         """Who has the VM's writable images open: (image, holder) pairs. Raises DiskError."""
         found: list[tuple[str, Holder]] = []

@@ -14,8 +14,10 @@ import libvirt
 
 from reconciler.adapters.libvirt.connection import failures
 from reconciler.adapters.libvirt.connection.workers import Ticket
+from reconciler.adapters.libvirt.guests.writers import refuse_written
 from reconciler.domainxml.changing import hotplug
 from reconciler.domainxml.parse import DomainXmlInvalid
+from reconciler.domainxml.read import describe_xml
 from reconciler.resources.changes import (
     AttachDisk,
     DetachDisk,
@@ -27,7 +29,7 @@ from reconciler.resources.changes import (
     Vcpus,
 )
 from reconciler.resources.domains import Definition
-from reconciler.resources.errors import ChangeRefused, ChangeWaits, ControllerUnavailable
+from reconciler.resources.errors import ChangeRefused, ChangeWaits, ControllerUnavailable, StartFailed
 from reconciler.resources.quantity import format_bytes
 
 _LIVE = libvirt.VIR_DOMAIN_AFFECT_LIVE
@@ -115,6 +117,10 @@ def _grow(domain: libvirt.virDomain, ticket: Ticket, name: str, size: int) -> No
 def _attach(domain: libvirt.virDomain, ticket: Ticket, wanted: str, name: str) -> None:
     if _is_drive(domain, ticket, name, wanted) or name in shape(domain).disks:
         return
+    try:
+        refuse_written(disk for disk in describe_xml(wanted).disks if disk.name == name)
+    except StartFailed as error:
+        raise ChangeWaits(error.message, cure=error.cure) from error
     for device in _read(domain, lambda live: hotplug.to_attach(live, wanted, name)):
         ticket.step()
         domain.attachDeviceFlags(device, _LIVE)

@@ -32,9 +32,11 @@ from reconciler.adapters.libvirt.guests.looking.details import (
 )
 from reconciler.adapters.libvirt.guests.looking.domains import Reader, by_name, by_uuid, is_active, namesake
 from reconciler.adapters.libvirt.guests.looking.processes import Processes
+from reconciler.adapters.libvirt.guests.writers import refuse_written
 from reconciler.domainxml.building.build import build
 from reconciler.domainxml.host import HostProfile
 from reconciler.domainxml.parse import DomainXmlInvalid
+from reconciler.domainxml.read import describe_xml
 from reconciler.resources.changes import LiveChange, Shape
 from reconciler.resources.domains import (
     AttachedDisk,
@@ -307,6 +309,7 @@ class Lifecycle:
             document = marked_starting(definition.document)
         except DomainXmlInvalid as error:
             raise StartFailed(f"cannot start {name}: {error}", reason="InvalidDomainXML") from error
+        refuse_written(describe_xml(document).disks)
         self.files.prepare(definition)
         ticket.step()
         try:
