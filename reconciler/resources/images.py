@@ -12,6 +12,13 @@ RBD = "rbd:"
 SHOWN_CONF = "vcl-"
 """How the names of the Ceph configuration files begin that vcl puts beside the host's own, for guests. Each
 has a copy in STATEDIR/ceph, whose name lacks this."""
+_BLOCK = 4096
+
+
+def whole_blocks(size: int) -> int:
+    """What an image gets for a disk's `size`. On storage with sectors of 4 KiB, QEMU opens no raw file that
+    ends within one, as one of 10G would."""
+    return -(-size // _BLOCK) * _BLOCK
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

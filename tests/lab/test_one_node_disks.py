@@ -1,4 +1,4 @@
-"""Disks that a person has put into a directory pool: block devices, and files that the host still writes."""
+"""Uncommon disks of a directory pool: block devices, files that the host still writes to, odd sizes."""
 
 import subprocess
 from collections.abc import Iterator
@@ -66,6 +66,16 @@ def test_a_running_guest_gets_a_block_device_once_it_is_unmounted(volume, node, 
         node.until_said("web", f"{image} is open for writing in a mount of {volume}")
         assert not has_open(pid, volume)
     node.until(lambda: has_open(pid, volume), what="the guest has the disk")
+
+
+def test_a_raw_file_has_whole_blocks_whatever_size_is_written(node, image) -> None:
+    """Or QEMU does not open it on a disk with sectors of 4 KiB."""
+    file = image.with_suffix(".raw")
+    node.boot("web", disks=[{**ROOT, "format": "raw", "size": "10M"}])
+    assert (file.stat().st_size, node.message("web")) == (10_002_432, "")
+    node.save("web", disks=[{**ROOT, "format": "raw", "size": "11M"}])
+    node.until(lambda: file.stat().st_size > 10_002_432, what="it grows while its guest runs")
+    assert file.stat().st_size == 11_001_856
 
 
 def has_open(pid: int, path: Path) -> bool:

@@ -23,7 +23,7 @@ from reconciler.planning.disks.questions import (
 )
 from reconciler.resources.backups import BackupTargetSpec
 from reconciler.resources.errors import ImageInUse, ImageMissing, PoolUnavailable
-from reconciler.resources.images import Blank, CloneOf, Content, CopyOf, ImageInfo, Restored
+from reconciler.resources.images import Blank, CloneOf, Content, CopyOf, ImageInfo, Restored, whole_blocks
 from reconciler.resources.infrastructure import ImageSpec
 from reconciler.resources.places import DiskPlace
 from reconciler.resources.quantity import format_bytes
@@ -154,12 +154,12 @@ def _made_before(view: DiskView) -> str:
 def _existing(disk: Disk, info: ImageInfo) -> DiskAction:
     if info.reverting and not disk.read_only:
         return Revert(info=info, snapshot=info.reverting)
-    if disk.size is None or disk.size == info.size:
+    if disk.size is None or disk.size <= info.size <= whole_blocks(disk.size):
         return Use(info=info)
     if disk.size > info.size:
         if disk.read_only:
             return Use(info=info, note=f"disk '{disk.name}' is read-only and is not grown")
-        return Grow(info=info, size=disk.size)
+        return Grow(info=info, size=whole_blocks(disk.size))
     note = (
         f"disk '{disk.name}' stays at {format_bytes(info.size)}: an image is never shrunk to "
         f"{format_bytes(disk.size)}"
@@ -183,19 +183,19 @@ def _restored(disk: Disk, source: BackupSource, targets: Mapping[str, BackupTarg
 
 
 def _content(disk: Disk, image: str, template: Template | None) -> Content:
-    source = disk.source
+    source, size = disk.source, None if disk.size is None else whole_blocks(disk.size)
     if source is not None and source.import_path is not None:
-        return CopyOf(path=source.import_path, size=disk.size)
+        return CopyOf(path=source.import_path, size=size)
     if template is not None and not template.shared:
-        return CopyOf(path=template.path, size=disk.size)
+        return CopyOf(path=template.path, size=size)
     if template is not None:
-        return CloneOf(path=template.path, format=template.format, size=disk.size)
-    if disk.size is None:
+        return CloneOf(path=template.path, format=template.format, size=size)
+    if size is None:
         raise ImageMissing(
             f"disk '{disk.name}': there is no image '{image}' in its pool",
             cure="give the disk a `size` (an empty image is made) or a `source`",
         )
-    return Blank(size=disk.size)
+    return Blank(size=size)
 
 
 def refuse_twice(attachments: Iterable[Attachment]) -> None:

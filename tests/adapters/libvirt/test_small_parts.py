@@ -139,6 +139,7 @@ def test_why_a_guest_was_not_let_in_comes_with_what_to_do(message: str, cure: st
             "Cannot access storage file '/a' (as uid:64055, gid:107): Permission denied",
             "PermissionDenied",
         ),
+        (1, "without 'resize': Image size is not a multiple of request alignment", "ImageInvalid"),
         (43, "Network not found: no network with matching name 'x'", "NetworkMissing"),
         (55, "network 'default' is not active", "NetworkMissing"),
         (38, "Cannot get interface MTU on 'br9': No such device", "BridgeMissing"),

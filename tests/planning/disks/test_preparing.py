@@ -78,6 +78,19 @@ def test_an_image_grows_and_never_shrinks() -> None:
     assert "never shrunk" in kept.note
 
 
+def test_a_decimal_size_is_rounded_up_to_what_a_disk_with_large_sectors_can_open() -> None:
+    wanted, rounded = disk(size="10G"), 10_000_003_072
+    assert plan_disk(look(wanted)) == Make(content=Blank(size=rounded))
+    assert plan_disk(look(wanted, info=info())) == Grow(info=info(), size=rounded)
+    copied = disk(size="10G", source={"import": "/a.raw"})
+    assert plan_disk(look(copied)) == Make(content=CopyOf(path="/a.raw", size=rounded))
+
+
+@pytest.mark.parametrize("has", [500_000_000, 500_000_256, 500_002_816])
+def test_an_image_that_is_larger_by_rounding_alone_is_used_without_a_word(has: int) -> None:
+    assert plan_disk(look(disk(size="500M"), info=info(has))) == Use(info=info(has))
+
+
 def test_a_read_only_image_is_not_grown() -> None:
     assert isinstance(plan_disk(look(disk(size="2Gi", readOnly=True), info=info())), Use)
 

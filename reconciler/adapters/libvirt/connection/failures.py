@@ -90,6 +90,11 @@ _REFUSALS = (
         cure="restore the image; vcl never makes an empty one in its place",
     ),
     _Refusal(
+        pattern=r"size is not a multiple of request alignment",
+        reason="ImageInvalid",
+        cure="a raw file ends within a sector of the node's disk: write a slightly larger `size` in its disk",
+    ),
+    _Refusal(
         pattern=r"unknown driver '?rbd|does not accept value '?rbd|unknown protocol '?rbd",
         reason="RbdDriverMissing",
         cure="install QEMU's RBD driver: qemu-block-extra (Debian), qemu-block-rbd (Fedora, Arch), "

@@ -30,6 +30,7 @@ from reconciler.resources.changes import (
 )
 from reconciler.resources.domains import Definition
 from reconciler.resources.errors import ChangeRefused, ChangeWaits, ControllerUnavailable, StartFailed
+from reconciler.resources.images import whole_blocks
 from reconciler.resources.quantity import format_bytes
 
 _LIVE = libvirt.VIR_DOMAIN_AFFECT_LIVE
@@ -111,7 +112,7 @@ def _grow(domain: libvirt.virDomain, ticket: Ticket, name: str, size: int) -> No
     if domain.blockInfo(target)[0] >= size:
         return
     ticket.step()
-    domain.blockResize(target, size, libvirt.VIR_DOMAIN_BLOCK_RESIZE_BYTES)
+    domain.blockResize(target, whole_blocks(size), libvirt.VIR_DOMAIN_BLOCK_RESIZE_BYTES)
 
 
 def _attach(domain: libvirt.virDomain, ticket: Ticket, wanted: str, name: str) -> None:
