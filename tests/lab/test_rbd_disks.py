@@ -137,6 +137,15 @@ def node_id(images: Images, image: str) -> str:
         return f"/vms//{opened.id()}"
 
 
+def test_a_qemu_that_fails_with_its_image_open_is_the_nodes_failure(images: Images, ceph_node: Any) -> None:
+    node = ceph_node
+    (kernel := node.root / "no-kernel").write_bytes(b"x" * 5000)
+    node.save("bad", boot={"kernel": str(kernel)}, disks=[{"name": "data", "pool": "ceph", "size": "1Mi"}])
+    node.until_phase("bad", "Failed")
+    failures = node.status("bad")["failures"]
+    assert (failures["reason"] != "ImageInUse", failures["onNode"]) == (True, failures["count"])
+
+
 def test_an_image_that_somebody_holds_is_refused_by_name_and_address(
     images: Images, ceph_node: Any, private_ceph: Any
 ) -> None:

@@ -169,9 +169,9 @@ def changes(context: NodeContext, name: str, state: VmState, uid: str, reset: st
 
 
 def _fail(context: NodeContext, name: str, state: VmState, reason: str, message: str) -> None:
-    wait = delay(state.failures.count + 1, context.ids.jitter())
-    wall = context.clock.wall()
-    state.memory = replace(state.memory, retry_at=context.clock.monotonic() + wait)
+    now, wall = context.clock.monotonic(), context.clock.wall()
+    wait = max(delay(state.failures.count + 1, context.ids.jitter()), state.memory.retry_at - now)
+    state.memory = replace(state.memory, retry_at=now + wait)
     before, state.failures = (
         state.failures,
         counted(state.failures, reason, message, now=wall, retry=later(wall, wait)),

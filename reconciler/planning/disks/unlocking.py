@@ -104,8 +104,9 @@ def way_past(holder: DiskHolder) -> str:
     why, cure = refusal(holder)
     if why:
         return cure if holder.daemon else f"`{cure}`, or give this VM an image of its own by `image:`"
+    soon = "" if holder.lock else " (one that has just died goes by itself within 30 s)"
     return (
-        "end that client; only if it is surely dead, or must lose the image: "
+        f"end that client{soon}; only if it is surely dead, or must lose the image: "
         "`vcl disk unlock VM DISK` shows it, asks, shuts it out and breaks its lock"
     )
 

@@ -33,6 +33,8 @@ TICK = 0.5
 """Seconds between two writes of a guest."""
 WATCH = 30.0
 """Seconds after which Ceph gives up the watch of a client that it does not hear."""
+NO_MEMORY = "InsufficientMemory"
+"""The `failure_reason` of a start that fails in QEMU, which has opened its images by then."""
 LATE = 0.4
 """A write that waited arrives within so many seconds after its host's way is open again."""
 
@@ -174,6 +176,13 @@ class SiteCeph:
         )
         self.qemus.append(made)
         return made
+
+    def failed(self, host: str, images: tuple[RbdName, ...]) -> None:
+        """A QEMU has opened its images, and given up before there was a guest: it closes nothing."""
+        client = self.images.client(self.world.node(host).address)
+        for name in images:
+            client.open(name)
+        self.world.schedule.call_later(WATCH, self.images.expire, client)
 
     def let_go(self, incarnation: str, image: RbdName) -> None:
         """The QEMU of this run has closed one of its images, after all that it had sent there."""

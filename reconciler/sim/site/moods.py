@@ -9,13 +9,14 @@ from random import Random
 
 from reconciler.resources.domains import ExitReason, PauseReason
 from reconciler.sim.guests.guests import ALL, Faults, GuestFaults, end, suspend
-from reconciler.sim.site.ceph import SiteCeph
+from reconciler.sim.site.ceph import NO_MEMORY, SiteCeph
 from reconciler.sim.site.cluster import SimCluster
 from reconciler.sim.world import Agenda
 
 ENDS = (ExitReason.CRASHED, ExitReason.PANICKED, ExitReason.SHUTDOWN)
 WAYS = {
     "do not start": GuestFaults(start_failures=1_000_000),
+    "find no memory": GuestFaults(start_failures=1_000_000, failure_reason=NO_MEMORY),
     "crash soon after their start": GuestFaults(vanish_after=2.0),
     "ignore their power button": GuestFaults(refuses_shutdown=True),
     "cannot be ended": GuestFaults(refuses_shutdown=True, refuses_destroy=True),

@@ -41,7 +41,7 @@ from reconciler.sim.guests.hypervisor import DummyHypervisor
 from reconciler.sim.guests.lent import LentController, LentLifecycle
 from reconciler.sim.guests.migration import DummyMigrator
 from reconciler.sim.rbd import SimRbd
-from reconciler.sim.site.ceph import POOL, SiteCeph
+from reconciler.sim.site.ceph import NO_MEMORY, POOL, SiteCeph
 
 POOL_NAME = "ceph"
 POOL_SPEC = StoragePoolSpec(type=PoolType.RBD, rbd=RbdPool(pool=POOL))
@@ -151,7 +151,12 @@ class _Lifecycle(LentLifecycle):
         refused = StartFailed(f"the QEMU of {definition.name} may not open its images: blocklisted")
         if names and self._site.bars(self._host):
             raise refused
-        seen = await self._inner.create(definition, timeout=timeout)
+        try:
+            seen = await self._inner.create(definition, timeout=timeout)
+        except StartFailed as error:
+            if error.reason == NO_MEMORY and not self._site.bars(self._host):
+                self._site.failed(self._host, names)
+            raise
         if names and self._site.bars(self._host):  # while it came up
             await self._inner.destroy(definition.name, uid=definition.uid, timeout=timeout)
             raise refused

@@ -11,7 +11,6 @@ from dataclasses import replace
 
 from reconciler.loops.disks.access.clients import NetworkClients
 from reconciler.loops.disks.access.guest_keys import GuestKeys
-from reconciler.loops.disks.access.holders import why_not
 from reconciler.loops.disks.preparing import DiskWork
 from reconciler.loops.disks.purge import Purge
 from reconciler.loops.guests.steps.claims import Job, commit_claim, disk_claims, free
@@ -27,6 +26,7 @@ from reconciler.resources.domains import Observed
 from reconciler.resources.errors import (
     ConflictError,
     ControllerUnavailable,
+    DiskError,
     StartFailed,
     VclError,
 )
@@ -39,6 +39,9 @@ from reconciler.resources.records import (
     Pin,
     dump,
 )
+
+WATCH_OVER = 35.0
+"""Seconds until Ceph has dropped the watch of a dead client: its `osd_client_watch_timeout`, and some."""
 
 
 class Starts:
@@ -203,14 +206,25 @@ class Starts:
         except ControllerUnavailable:
             state.memory = replace(state.memory, create_unknown=True)
             raise
-        except StartFailed as error:
+        except StartFailed:
             state.memory = replace(state.memory, prepared=None)
-            raise await why_not(self._disks, (job.record, job.vm), error) from error
+            await self._outlast_watches(job)
+            raise
         except VclError:
             state.memory = replace(state.memory, prepared=None)
             raise
         state.memory = replace(state.memory, create_unknown=False)
         state.last = observed
+
+    async def _outlast_watches(self, job: Job) -> None:
+        """A QEMU that fails closes no image. Nothing proves its watches its own, so they are not cut off; and
+        a try before they are over would put them in the place of the cause."""
+        assert job.view.claim is not None
+        try:
+            await self._clients.refuse_held(job.view.claim.disks)
+        except DiskError:
+            over = self._context.clock.monotonic() + WATCH_OVER
+            job.state.memory = replace(job.state.memory, retry_at=over)
 
     async def _ready_disks(self, job: Job) -> None:
         """Before a domain is made: nobody else has its images, and the hypervisor has the keys to them."""
