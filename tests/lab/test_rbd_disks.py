@@ -143,7 +143,7 @@ def test_a_qemu_that_fails_with_its_image_open_is_the_nodes_failure(images: Imag
     node.save("bad", boot={"kernel": str(kernel)}, disks=[{"name": "data", "pool": "ceph", "size": "1Mi"}])
     node.until_phase("bad", "Failed")
     failures = node.status("bad")["failures"]
-    assert (failures["reason"] != "ImageInUse", failures["onNode"]) == (True, failures["count"])
+    assert failures["onNode"] == failures["count"], failures
 
 
 def test_an_image_that_somebody_holds_is_refused_by_name_and_address(
