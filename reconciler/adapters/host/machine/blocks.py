@@ -26,9 +26,9 @@ def with_parts(block: Path) -> Iterator[Path]:
         yield from with_parts(part)
 
 
-def loops(sys: Path = SYS) -> Iterator[tuple[str, str]]:
+def loops() -> Iterator[tuple[str, str]]:
     """The loop devices that can be written to, each with the path of what it shows."""
-    for loop in sorted(sys.glob("block/loop*")):
+    for loop in sorted(SYS.glob("block/loop*")):
         try:
             shown = os.fsdecode((loop / "loop/backing_file").read_bytes()).removesuffix("\n")
         except OSError:  # it shows nothing
