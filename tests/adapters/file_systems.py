@@ -1,4 +1,4 @@
-"""Real file systems of other kinds than the machine's own."""
+"""Real file systems and block devices beside the machine's own, and processes that have files open."""
 
 import contextlib
 import subprocess
@@ -42,3 +42,17 @@ def mounted_ext4(disk: Path, place: Path) -> Iterator[None]:
         yield
     finally:
         subprocess.run(["umount", place], check=True)
+
+
+@contextlib.contextmanager
+def written(path: Path) -> Iterator[int]:
+    """The id of a process that has it open for writing."""
+    with path.open("r+b") as file:
+        cat = subprocess.Popen("cat", stdin=subprocess.PIPE, stdout=file)
+    with cat:
+        yield cat.pid
+
+
+def has_open(pid: int, path: Path) -> bool:
+    """Also of a process that opens and closes other files meanwhile."""
+    return subprocess.check_output(["find", f"/proc/{pid}/fd", "-ignore_readdir_race", "-lname", path]) != b""

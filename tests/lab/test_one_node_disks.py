@@ -1,12 +1,11 @@
 """Uncommon disks of a directory pool: block devices, files that the host still writes to, odd sizes."""
 
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.adapters.file_systems import block_device, mounted_ext4
+from tests.adapters.file_systems import block_device, has_open, mounted_ext4
 
 pytestmark = [pytest.mark.libvirt, pytest.mark.slow]
 
@@ -76,7 +75,3 @@ def test_a_raw_file_has_whole_blocks_whatever_size_is_written(node, image) -> No
     node.save("web", disks=[{**ROOT, "format": "raw", "size": "11M"}])
     node.until(lambda: file.stat().st_size > 10_002_432, what="it grows while its guest runs")
     assert file.stat().st_size == 11_001_856
-
-
-def has_open(pid: int, path: Path) -> bool:
-    return subprocess.check_output(["find", f"/proc/{pid}/fd", "-ignore_readdir_race", "-lname", path]) != b""

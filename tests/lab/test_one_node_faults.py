@@ -13,6 +13,8 @@ from typing import Any
 
 import pytest
 
+from tests.adapters.file_systems import has_open
+
 pytestmark = [pytest.mark.libvirt, pytest.mark.slow]
 
 FOREIGN = (
@@ -154,7 +156,7 @@ def test_an_image_that_another_qemu_holds_is_refused_with_its_name(node: Any) ->
     image = node.images / "web.data.raw"
     image.write_bytes(bytes(1 << 20))
     holder = node.hold("qemu-io", "-f", "raw", image)
-    node.until(lambda: holds(holder.pid, image), what="qemu-io has opened the image")
+    node.until(lambda: has_open(holder.pid, image), what="qemu-io has opened the image")
     node.save("web", disks=[{"name": "data"}])
     said = node.until_said("web", "web.data", "qemu-io", str(holder.pid))
     assert node.condition("web", "ImageInUse")["status"] == "True", said
@@ -179,11 +181,6 @@ def test_one_image_by_two_names_runs_in_one_qemu(node: Any) -> None:
     assert node.vcl("retry", "second").returncode == 0
     node.until_phase("second", "Running")
     assert node.qemus("web") == []
-
-
-def holds(pid: int, image: Path) -> bool:
-    links = (os.readlink(f"/proc/{pid}/fd/{fd}") for fd in os.listdir(f"/proc/{pid}/fd"))
-    return str(image) in links
 
 
 def test_what_a_node_does_not_have_is_said_in_words(node: Any) -> None:

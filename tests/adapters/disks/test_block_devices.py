@@ -12,7 +12,7 @@ import pytest
 from reconciler.adapters.disks.directory import DirectoryBackend
 from reconciler.resources.errors import ImageInUse, ImageInvalid
 from reconciler.resources.images import CopyOf
-from tests.adapters.file_systems import block_device, mounted_ext4
+from tests.adapters.file_systems import block_device, mounted_ext4, written
 
 MIB = 1 << 20
 SECONDS = 30.0
@@ -40,15 +40,6 @@ def volume(tmp_path: Path) -> Iterator[Path]:
 
 async def writers(backend: DirectoryBackend, image: str) -> list[str]:
     return [holder.description for holder in await backend.holders(image, timeout=SECONDS)]
-
-
-@contextlib.contextmanager
-def written(path: Path | str) -> Iterator[int]:
-    """The process that has it open."""
-    with open(path, "r+b") as file:
-        cat = subprocess.Popen("cat", stdin=subprocess.PIPE, stdout=file)
-    with cat:
-        yield cat.pid
 
 
 async def test_a_device_is_an_image_of_its_size_that_is_not_grown_or_copied(backend, volume) -> None:

@@ -14,6 +14,7 @@ from reconciler.adapters.backups.opening.to_file import to_file
 from reconciler.adapters.backups.vcl_restore import Backup, Plain, RestoreError
 from reconciler.sim.backups import SimDisk, SimTarget
 from reconciler.testing.backups import ALONE, subject
+from tests.adapters.file_systems import block_device
 
 MIB = 1 << 20
 CONTENT = (b"guest" * 1000).ljust(MIB, b"\0")
@@ -44,9 +45,8 @@ def device(tmp_path: Path) -> Iterator[Path]:
     if os.geteuid() != 0:
         pytest.skip("only root can make a block device")
     run("mkfs.ext4", "-q", "-F", tmp_path / "under", "4M")
-    made = run("losetup", "--find", "--show", tmp_path / "under")
-    yield Path(made)
-    run("losetup", "--detach", made)
+    with block_device(tmp_path / "under") as made:
+        yield made
 
 
 @pytest.mark.parametrize("name", ["web.raw", "web.qcow2", "web-02:00.qcow2", "-web.qcow2"])

@@ -1,6 +1,5 @@
 """Which disks of a domain are refused while another process writes to them."""
 
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -9,13 +8,13 @@ import pytest
 from reconciler.adapters.libvirt.guests.writers import refuse_written
 from reconciler.domainxml.read import describe_xml
 from reconciler.resources.errors import StartFailed
+from tests.adapters import file_systems
 
 
 @pytest.fixture
 def written(tmp_path: Path) -> Iterator[Path]:
-    with (tmp_path / "image").open("wb") as file:
-        cat = subprocess.Popen("cat", stdin=subprocess.PIPE, stdout=file)
-    with cat:
+    (tmp_path / "image").touch()
+    with file_systems.written(tmp_path / "image"):
         yield tmp_path / "image"
 
 
